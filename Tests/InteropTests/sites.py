@@ -4,6 +4,7 @@ import subprocess
 import time
 from contextlib import closing
 from pathlib import Path
+from typing import Self
 
 import secure
 from broker import Broker
@@ -36,7 +37,7 @@ class Site:
             node.overrides["super.users"] = "User:node;User:ANONYMOUS"
         self.apus = Apus(apus, "")
 
-    def __enter__(self) -> "Site":
+    def __enter__(self) -> Self:
         self.cluster.start()
         self.address = self.apus.address = ",".join(node.address for node in self.nodes)
         self.run("cluster --wait-healthy")

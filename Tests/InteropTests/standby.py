@@ -81,7 +81,7 @@ class Journey:
         copier.start([sys.executable, str(CLIENTS / "copier.py"), site.address, INPUT, OUTPUTS[1], "one"])
 
     def seen(self) -> dict[str, list[str]]:
-        java, member, copier = (program.lines() for program in self.programs)
+        java, member, _ = (program.lines() for program in self.programs)
         parts = {
             part: [line.split()[0] for line in java if line.endswith(f" {part}")]
             for part in ("ClassicMember", "ConsumerMember")

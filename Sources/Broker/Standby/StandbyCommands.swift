@@ -141,8 +141,14 @@ struct StandbyCommands: Sendable {
                 "the source is itself a standby, of \(described.servers); promote it first")
         }
         // A copy has higher leader epochs than its source, so they tell which site took over last.
+        let wasItsStandby =
+            image.standby?.state == .promoted
+            && image.standby?.link.peerClusterId.exact == link.peerClusterId.exact
         let newer = topics.first { theirs in
-            guard let own = image.topic(theirs.id), image.standby?.topics[own.id] == nil else {
+            // A topic that was copied a second time has another id.
+            let namesake = wasItsStandby ? image.topic(named: theirs.name) : nil
+            guard let own = image.topic(theirs.id) ?? namesake, image.standby?.topics[own.id] == nil
+            else {
                 return false
             }
             return zip(own.partitions, theirs.partitions).contains {
@@ -177,6 +183,14 @@ struct StandbyCommands: Sendable {
             if let problem = status.switchObstacle {
                 throw Obstacle("\(problem). If the source is lost, add --without-source")
             }
+            let source = Source(standby.link, from: site)
+            do { _ = try await source.topics() } catch {
+                await source.close()
+                throw Obstacle(
+                    "the source does not respond: \(sentence(error)). If it is lost, add --without-source"
+                )
+            }
+            await source.close()
             try await site.advance(to: .switching, in: image)
         }
     }

@@ -109,6 +109,44 @@ internal import Testing
         #expect(await east.refusesWrites(to: "_apus-connect-status"))
     }
 
+    @Test("a copy that has compacted its last batch before the source goes on after a restart")
+    func compactedEarlier() async throws {
+        let west = try Desk(
+            ["log.cleaner.backoff.ms=10", "log.retention.check.interval.ms=10"],
+            port: try TestBroker.freePort())
+        let east = try Desk(["log.cleaner.enable=false"])
+        await east(
+            "topic create kv --partitions 1 --config cleanup.policy=compact --config segment.ms=1"
+        )
+        await east("produce kv -K =", input: "k=old\nk=new\n")
+        await west.follow(east)
+        try await eventually(every: .milliseconds(50)) { await west.records(of: "kv") == ["1:new"] }
+        west.broker.stop()
+        try west.broker.restart()
+        await east("produce kv -K =", input: "j=later\n")
+        await west("standby status --wait-current")
+        #expect(await west.records(of: "kv") == ["1:new", "2:later"])
+    }
+
+    @Test("the status names a topic that is no longer chosen, and a pattern that matches none")
+    func chosenAgain() async throws {
+        await west.follow(east)
+        await west.follow(east, "--topic ordrs")
+        let status = await west("standby status")
+        #expect(status.contains("t 1 kept -"))
+        #expect(status.contains("note: no topic of the source matches 'ordrs'"))
+    }
+
+    @Test("the wrong direction is refused also for a topic that was copied twice")
+    func copiedTwice() async throws {
+        await west.follow(east)
+        await west("topic delete t --execute")
+        try await west.awaitText("c", from: "consume t")
+        await west("standby promote --execute")
+        let wrong = await west.run("standby start --source \(east.broker.address)")
+        #expect(wrong.errors.contains("the direction may be wrong"))
+    }
+
     @Test("a second standby says that its source has handed over")
     func secondStandby() async throws {
         let north = try Desk()

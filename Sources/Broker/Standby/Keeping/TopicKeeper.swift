@@ -114,6 +114,17 @@ struct TopicKeeper {
             absentSince[id] = since
             if now.milliseconds(since: since) >= Self.absenceMilliseconds { listed.gone.insert(id) }
         }
+        for (id, copy) in zip(
+            image.standby?.topics.keys.map { $0 } ?? [],
+            image.standby?.topics.values.map { $0 } ?? [])
+        {
+            if image.topic(id).map({ source.choice.contains($0.name) }) == false {
+                listed.gone.insert(copy.sourceID)
+            }
+        }
+        listed.idlePatterns = source.link.included.filter { pattern in
+            !topics.contains { Glob.matches(pattern, $0.name) }
+        }
         return listed
     }
 }

@@ -3,7 +3,7 @@ internal import ApusRecordFormat
 
 /// Compares a copy's log with the source's.
 enum LogComparison {
-    /// Whether the source still has the copy's last batch, or has only compacted it. Leader epochs alone cannot tell, because a
+    /// Whether the source still has the copy's last batch, though either may have compacted it. Leader epochs alone cannot tell, because a
     /// cluster that runs on older disks uses them again.
     ///
     /// - Parameter theirs: the source's first batch that does not end before `ours` does.
@@ -14,8 +14,12 @@ enum LogComparison {
         guard theirs.baseOffset == ours.baseOffset, theirs.producerID == ours.producerID,
             theirs.partitionLeaderEpoch == ours.partitionLeaderEpoch
         else { return false }
-        return theirs.crc == ours.crc || theirs.recordCount < ours.recordCount
-            || theirs.attributes.hasDeleteHorizon != ours.attributes.hasDeleteHorizon
+        return theirs.crc == ours.crc || isCompacted(ours) || isCompacted(theirs)
+    }
+
+    private static func isCompacted(_ batch: RecordBatchHeader) -> Bool {
+        batch.attributes.hasDeleteHorizon
+            || Int64(batch.recordCount) < batch.nextOffset.rawValue - batch.baseOffset.rawValue
     }
 
     /// Where to cut a log that is to follow the source.

@@ -139,7 +139,9 @@ struct PointPlan {
         let sourceEpoch = epochs.dropFirst(Int(copy.id.index.rawValue)).first?.rawValue ?? -1
         switch mark.phase {
         case .joining where log.wantedCut >= 0:
-            renew(copy, as: mark.cutting(at: Offset(log.wantedCut)), above: sourceEpoch)
+            // What stays has been readable here all along.
+            mark.stable = Offset(log.wantedCut)
+            renew(copy, as: mark.cutting(at: mark.stable), above: sourceEpoch)
         // A log without records has nothing to keep. It may have been started anew within a batch.
         case .following where log.wantedCut >= 0 && log.startOffset == log.endOffset:
             renew(copy, as: mark.cutting(at: Offset(log.wantedCut)), above: sourceEpoch)

@@ -42,10 +42,12 @@ struct SourcePoint: Sendable {
 struct SourceTopics: Sendable {
     /// The leader epochs of each topic's partitions.
     var epochs: [TopicID: [LeaderEpoch]] = [:]
-    /// Topics of copies or of points that the source has not listed for a while.
+    /// Topics of copies or of points that the source has not listed for a while, or that are no longer chosen.
     var gone: Set<TopicID> = []
     /// The names of those that cannot be copied, for example because another topic has the name here.
     var refused: [TopicID: String] = [:]
+    /// Those of `--topic` that match nothing.
+    var idlePatterns: [String] = []
 }
 
 extension StandbyTaskResponse.Log {

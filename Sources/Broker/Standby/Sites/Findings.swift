@@ -6,6 +6,8 @@ internal import ApusWireProtocol
 struct Findings: Sendable {
     /// A point that is older has a problem.
     static let patienceMilliseconds: Int64 = 10_000
+    /// And before that, a note.
+    private static let noticeMilliseconds: Int64 = 2000
     /// Sentences of one kind.
     private static let limit = 100
 
@@ -41,8 +43,11 @@ struct Findings: Sendable {
         if !obstacle.isEmpty {
             let isLasting = waited > Self.patienceMilliseconds
             if isLasting { problems.insert(obstacle, at: 0) }
-            if !isLasting, standby.state != .following { notes.insert(obstacle, at: 0) }
+            if !isLasting, standby.state != .following || waited > Self.noticeMilliseconds {
+                notes.insert(obstacle, at: 0)
+            }
         }
+        notes += topics?.idlePatterns.map { "no topic of the source matches '\($0)'" } ?? []
         if let hidden = topics?.gone.intersection(pointTopics).count, hidden > 0 {
             problems.append(
                 "the source has topics that the standby's user may not describe (\(hidden)), so they are not copied; "
