@@ -1,13 +1,16 @@
 """Gateways and share groups on a standby. The program standby.py has the consumers and jobs."""
 
 import json
+import re
 from pathlib import Path
 from urllib.request import Request, urlopen
 
 from clients import share
 from clients.apus import Apus
+from cluster import free_ports
 from confluent_kafka import AcknowledgeType
 from gateway import Gateway, avro_record, beside, call
+from guides import ROOT
 from harness import Context, case, require
 
 STRING = "org.apache.kafka.connect.storage.StringConverter"
@@ -81,3 +84,17 @@ def share_group(context: Context) -> None:
         follow(west, east)
         west.run("standby", "promote", "--execute")
         assert take(west, 1) == [b"c"]
+
+
+@case("standby: its page lists the metrics that it shows, and nothing else", own_process=True)
+def metrics(context: Context) -> None:
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    with context.own_broker() as one, context.own_broker({"metrics.listener": address}) as other:
+        east = Apus(context.apus, one.address)
+        east.produce("orders", ["a"])
+        follow(Apus(context.apus, other.address), east)
+        with urlopen(f"http://{address}/metrics") as response:
+            shown = re.findall(r"^(apus_standby_\w+)", response.read().decode(), re.MULTILINE)
+    page = (ROOT / "docs/operating/standby.md").read_text()
+    assert shown, "a standby shows no metric"
+    assert sorted(shown) == sorted(re.findall(r"^\| `(apus_\w+)`", page, re.MULTILINE)), shown
