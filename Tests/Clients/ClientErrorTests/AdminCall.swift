@@ -117,6 +117,7 @@ struct AdminCall: Sendable {
         AdminCall(.describeLogDirs) { try check(await $0.logDirectories().failures) },
         AdminCall(.listConfigResources) { _ = try await $0.clientMetricsSubscriptions() },
         AdminCall(.manageArchive) { try check(await $0.archiveReports().failures) },
+        AdminCall(.manageStandby) { _ = try await $0.manageStandby(.describe) },
         AdminCall(.verifyArchive, answers: [.requestTimedOut]) {
             _ = try await $0.verifyArchive(VerifyArchiveRequest(), at: BrokerID(1))
         },
