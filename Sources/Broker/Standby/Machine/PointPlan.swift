@@ -142,7 +142,7 @@ struct PointPlan {
             // What stays has been readable here all along.
             mark.stable = Offset(log.wantedCut)
             renew(copy, as: mark.cutting(at: mark.stable), above: sourceEpoch)
-        // A log without records has nothing to keep. It may have been started anew within a batch.
+        // A log without records has nothing to keep. Its start may lie within a batch.
         case .following where log.wantedCut >= 0 && log.startOffset == log.endOffset:
             renew(copy, as: mark.cutting(at: Offset(log.wantedCut)), above: sourceEpoch)
         case .cutting: endCut(of: copy)

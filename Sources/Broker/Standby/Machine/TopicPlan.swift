@@ -75,7 +75,7 @@ struct TopicPlan {
         let advice = "is not copied. Exclude it, or delete it here if you do not need those records"
         if copy != nil, !isFrozen {
             problems.append(
-                "the source has created topic \(own.name) again, or has copied it anew. The earlier one is kept, and the new one "
+                "the source has created topic \(own.name) again, or has copied it twice. The earlier one is kept, and the new one "
                     + "is not copied until you delete that here")
         } else if ends.contains(where: { $0?.endOffset ?? 0 > 0 }) {
             if isFrozen { add(.release, change) }
