@@ -6,13 +6,15 @@ internal import ApusWireProtocol
 /// `apus standby promote`.
 struct StandbyPromote: ClusterCommand {
     static let help = """
-        usage: apus standby promote [--without-source] [--execute]
+        usage: apus standby promote [--source-stopped | --without-source] [--execute]
 
         Lets a standby take writes. An Apus source first stops its writes, and nothing
-        is lost. For Kafka, stop the producers yourself. Open transactions are aborted.
-        Without --execute it only shows the plan. The brokers go on if the command is
-        interrupted, and running it again waits for them.
+        is lost. Open transactions are aborted. Without --execute it only shows the
+        plan. The brokers go on if the command is interrupted, and running it again
+        waits for them.
 
+          --source-stopped        for Kafka, which cannot be made to refuse writes: says
+                                  that you have stopped all of its producers
           --without-source        for a source that is lost, or for a drill: goes on
                                   from what has arrived, and leaves the source alone
           --execute               does it
@@ -21,15 +23,22 @@ struct StandbyPromote: ClusterCommand {
 
         """
 
-    static let options = [Option("--without-source"), Option("--execute")]
+    static let options = [
+        Option("--source-stopped"), Option("--without-source"), Option("--execute"),
+    ]
 
+    private let isSourceStopped: Bool
     private let isWithoutSource: Bool
     private let executes: Bool
 
     init(_ options: Options) throws(UsageError) {
         try options.expectNoOperands()
         isWithoutSource = options.has("--without-source")
+        isSourceStopped = options.has("--source-stopped")
         executes = options.has("--execute")
+        if isSourceStopped, isWithoutSource {
+            throw UsageError(reason: "give --source-stopped or --without-source, not both")
+        }
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
@@ -40,6 +49,11 @@ struct StandbyPromote: ClusterCommand {
             report.write(session, plan: report.plan(isWithoutSource: isWithoutSource))
             if report.state != .promoted { session.writeDryRun("promotes it") }
             return .success
+        }
+        if !isWithoutSource, !isSourceStopped,
+            let reason = StandbyReport(try await session.manageStandby(.describe)).openWrites
+        {
+            throw ClientError.invalid(reason)
         }
         var request = ManageStandbyRequest()
         request.isWithoutSource = isWithoutSource

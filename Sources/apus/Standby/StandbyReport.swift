@@ -48,6 +48,18 @@ struct StandbyReport {
         "each transaction \(isKafka ? "that the standby's user may describe " : "")is there as a whole or not at all"
     }
 
+    /// Why a planned switch might leave the source taking writes; nil if it would not. A producer that pauses looks like none.
+    var openWrites: String? {
+        guard state == .following, status.sourceKind != SourceKind.apus.rawValue else { return nil }
+        if isKafka {
+            return
+                "the source is Kafka, which cannot be made to refuse writes, so its later records "
+                + "would be missing here. Stop all of its producers, and add --source-stopped"
+        }
+        let obstacle = status.switchObstacle ?? "the standby has yet to reach its source again"
+        return "\(obstacle). If the source is lost, add --without-source"
+    }
+
     /// What a promotion would do now, a sentence each.
     func plan(isWithoutSource: Bool) -> [String] {
         let last =
@@ -64,7 +76,7 @@ struct StandbyReport {
             }
             let first =
                 isKafka
-                ? "Kafka cannot refuse writes, so stop its clients first; the standby waits for 10 s without a change"
+                ? "Kafka cannot refuse writes, so stop its clients and add --source-stopped; the standby waits for 10 s without a change"
                 : "the source refuses writes to these topics from then on"
             return [first, "all of its records and offsets arrive", last]
         }
