@@ -128,13 +128,44 @@ internal import Testing
         #expect(await west.records(of: "kv") == ["1:new", "2:later"])
     }
 
-    @Test("the status names a topic that is no longer chosen, and a pattern that matches none")
+    @Test("a copy that is no longer chosen holds up a planned switch, until it is deleted")
     func chosenAgain() async throws {
         await west.follow(east)
-        await west.follow(east, "--topic ordrs")
-        let status = await west("standby status")
-        #expect(status.contains("t 1 kept -"))
-        #expect(status.contains("note: no topic of the source matches 'ordrs'"))
+        await west("standby start --source \(east.broker.address) --topic ordrs")
+        try await west.awaitText("t 1 kept -")
+        try await west.awaitText("note: no topic of the source matches 'ordrs'")
+        #expect(await west.run("standby promote --execute").errors.contains("no longer chosen"))
+        #expect(await west("standby promote --without-source").joined().contains("are there: t"))
+        await west("topic delete t --execute")
+        await west("standby status --wait-current")
+        await west("standby promote --execute")
+        await east("produce t", input: "d\n")
+    }
+
+    @Test("offsets that the source deletes while the standby is down go, and its own readers' stay")
+    func deletedOffsets() async throws {
+        let west = try Desk(["offsets.topic.num.partitions=1"], port: try TestBroker.freePort())
+        await east("consume t --group g --max 2")
+        await west.follow(east)
+        await west("consume t --group own --max 1")
+        west.broker.stop()
+        await east("group delete g --execute")
+        try west.broker.restart()
+        await west("standby status --wait-current")
+        await west("standby promote --without-source --execute")
+        #expect(await west("consume t --group g") == ["a", "b", "c"])
+        #expect(await west("consume t --group own") == ["b", "c"])
+    }
+
+    @Test("a group that the new site has deleted has no offsets after the way back")
+    func deletedAfterSwitch() async throws {
+        await east("consume t --group g --max 2")
+        await west.follow(east)
+        await west("standby promote --execute")
+        await west("group delete g --execute")
+        await east.follow(west)
+        await east("standby promote --execute")
+        #expect(await east("consume t --group g") == ["a", "b", "c"])
     }
 
     @Test("the wrong direction is refused also for a topic that was copied twice")

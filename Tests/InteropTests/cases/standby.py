@@ -64,11 +64,11 @@ def gateways(context: Context) -> None:
             require("the next id", ids[1] + 1, lambda: register(second, "Three")[1].get("id"))
 
 
-@case("standby: a share group goes on after what it has acknowledged", own_process=True)
+@case("standby: a share group goes on after what it has acknowledged, and a deleted one begins again", own_process=True)
 def share_group(context: Context) -> None:
-    def take(site: Apus, count: int) -> list[bytes]:
+    def take(site: Apus, count: int, group: str = "workers") -> list[bytes]:
         values = []
-        with share.share_consumer(site.address, "workers", "jobs") as worker:
+        with share.share_consumer(site.address, group, "jobs") as worker:
             while len(values) < count:
                 for job in worker.poll(0.1):
                     values.append(job.value())
@@ -80,10 +80,14 @@ def share_group(context: Context) -> None:
         east, west = Apus(context.apus, one.address), Apus(context.apus, other.address)
         east.produce("jobs", ["a", "b"])
         assert take(east, 2) == [b"a", b"b"]
+        assert take(east, 2, "deleted") == [b"a", b"b"]
         east.produce("jobs", ["c"])
         follow(west, east)
+        require("the copied group", True, lambda: b"deleted" in west.run("group", "list"))
+        east.run("group", "delete", "deleted", "--execute")
         west.run("standby", "promote", "--execute")
         assert take(west, 1) == [b"c"]
+        assert take(west, 1, "deleted")[0] == b"a"
 
 
 @case("standby: its page lists the metrics that it shows, and nothing else", own_process=True)

@@ -32,7 +32,7 @@ extension GroupShard {
     /// - it was committed no earlier than the adopted one;
     /// - an open transaction may still move it.
     ///
-    /// The offsets count as committed now, so that they do not expire at once.
+    /// The offsets count as committed now, so that they do not expire at once. A negative one deletes the group's.
     ///
     /// - Parameter overwrites: only the first of those conditions counts.
     package mutating func adopt(
@@ -44,7 +44,7 @@ extension GroupShard {
             (value.offset, value.topicId) = (one.offset.rawValue, one.topicID)
             (value.leaderEpoch, value.metadata) = (-1, one.metadata)
             value.commitTimestamp = call.now.stamp.rawValue
-            return GroupRecord.offset(of: group, one.partition, value)
+            return GroupRecord.offset(of: group, one.partition, one.offset < .zero ? nil : value)
         }
         var topic = OffsetCommitResponse.OffsetCommitResponseTopic()
         topic.partitions = [OffsetCommitResponse.OffsetCommitResponsePartition()]

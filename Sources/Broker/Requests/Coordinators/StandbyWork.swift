@@ -221,8 +221,12 @@ struct StandbyWork: Sendable {
             coordinators.groups.coordinator(of: $0.id, in: image) == own
         }
         .flatMap { group in
-            stride(from: 0, to: group.offsets.count, by: Self.appendLimit).map {
-                (group, Array(group.offsets[$0...].prefix(Self.appendLimit)))
+            // A share group takes deletions in a request of their own.
+            [true, false].flatMap { areDeleted in
+                let offsets = group.offsets.filter { ($0.offset < 0) == areDeleted }
+                return stride(from: 0, to: offsets.count, by: Self.appendLimit).map {
+                    (group, Array(offsets[$0...].prefix(Self.appendLimit)))
+                }
             }
         }
         let gathered = Gathered<String?>(parts.count) { failures in
@@ -275,6 +279,9 @@ struct StandbyWork: Sendable {
         _ done: @escaping @Sendable ([Int16]) -> Void
     ) {
         guard SupportedFeatures.hasShareGroups(image) else { return done([]) }
+        if offsets.contains(where: { $0.offset.offset < 0 }) {
+            return deleteShares(in: offsets.map(\.topic), of: group, while: isCurrent, done)
+        }
         var request = AlterShareGroupOffsetsRequest()
         request.groupId = group
         request.topics = offsets.messages { topic, named in
@@ -291,6 +298,26 @@ struct StandbyWork: Sendable {
                 return done([ErrorCode.coordinatorNotAvailable.rawValue])
             }
             done([response.errorCode] + response.responses.flatMap(\.partitions).map(\.errorCode))
+        }
+    }
+
+    private func deleteShares(
+        in topics: [String], of group: String, while isCurrent: @escaping @Sendable () -> Bool,
+        _ done: @escaping @Sendable ([Int16]) -> Void
+    ) {
+        coordinators.groups.submit(group, version: 0, client: client) { shard, call in
+            var request = DeleteShareGroupOffsetsRequest()
+            request.groupId = group
+            request.topics = (isCurrent() ? topics : []).messages { $0.topicName = $1 }
+            return shard.deleteShareGroupOffsets(request, call)
+        } answer: { (result: Result<DeleteShareGroupOffsetsResponse, Refusal>) in
+            guard let response = try? result.get() else {
+                return done([ErrorCode.coordinatorNotAvailable.rawValue])
+            }
+            // Such a topic has no positions already.
+            let unknown = ErrorCode.unknownTopicOrPartition.rawValue
+            done(
+                [response.errorCode] + response.responses.map(\.errorCode).filter { $0 != unknown })
         }
     }
 }

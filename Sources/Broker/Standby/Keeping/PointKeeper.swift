@@ -103,7 +103,8 @@ struct PointKeeper {
         }
         let shareGroups = findings.withLock { $0.shareGroups }
         var (point, kind) = try await source.takePoint()
-        point.groups.merge(shareGroups) { first, _ in first }
+        point.groups.merge(shareGroups ?? [:]) { first, _ in first }
+        point.hasShareGroups = shareGroups != nil
         let topics = Set(point.logs.keys.map(\.topic))
         findings.withLock { [kind] in ($0.sourceKind, $0.pointTopics) = (kind, topics) }
         return point
@@ -210,13 +211,23 @@ struct PointKeeper {
     private mutating func store(_ plan: PointPlan, _ point: SourcePoint?, in image: MetadataImage)
         async throws
     {
+        if point == nil, plan.limits.isEmpty { return try await store(plan, nil, [], in: image) }
+        let own = try await site.ask(.readOffsets)
+        try site.require(own, covers: CoordinatorTopic.offsets)
+        let offsets = OffsetPlan(
+            point, plan, over: own.groupValues.merging(shares) { $1 },
+            inherited: findings.withLock { $0.inheritedGroups }, in: image)
+        try await site.copy(rights: offsets.notes.before, in: image)
+        try await store(plan, point, offsets.changes, in: image)
+        try await site.copy(rights: offsets.notes.after, in: image)
+    }
+
+    private mutating func store(
+        _ plan: PointPlan, _ point: SourcePoint?, _ changes: [(GroupPosition, GroupValue)],
+        in image: MetadataImage
+    ) async throws {
         guard var record = image.standby?.point else { return }
-        var offsets: ArraySlice<(GroupPosition, GroupValue)> = []
-        if point != nil || !plan.limits.isEmpty {
-            let own = try await site.ask(.readOffsets)
-            try site.require(own, covers: CoordinatorTopic.offsets)
-            offsets = plan.offsets(of: point, over: own.groupValues.merging(shares) { $1 })[...]
-        }
+        var offsets = changes[...]
         var incomplete = record.incompleteTopics.exactSet
         if let point {
             incomplete = plan.incomplete.union(compactedTopics(of: point, in: image))
@@ -244,7 +255,7 @@ struct PointKeeper {
         repeat {
             var bytes = 0
             let part = offsets.prefix { position, value in
-                bytes += 40 + position.group.text.utf8.count + value.metadata.text.utf8.count
+                bytes += 40 + position.group.id.text.utf8.count + value.metadata.text.utf8.count
                 return bytes <= Self.offsetBytes
             }
             offsets = offsets.dropFirst(part.count)
@@ -260,7 +271,9 @@ struct PointKeeper {
                 throw Obstacle("another broker has stored a point")
             }
             try await storeOffsets()
-            for (position, value) in part where position.isShareGroup { shares[position] = value }
+            for (position, value) in part where position.group.isShareGroup {
+                shares[position] = value
+            }
         } while !offsets.isEmpty
     }
 
@@ -296,13 +309,10 @@ struct PointKeeper {
     {
         var groups: [StandbyPointRecord.Group] = []
         for (position, value) in offsets {
-            if groups.last?.id.exact != position.group
-                || groups.last?.isShareGroup != position.isShareGroup
-            {
+            let name = position.group
+            if groups.last?.id.exact != name.id || groups.last?.isShareGroup != name.isShareGroup {
                 groups.append(
-                    .with {
-                        ($0.id, $0.isShareGroup) = (position.group.text, position.isShareGroup)
-                    })
+                    .with { ($0.id, $0.isShareGroup) = (name.id.text, name.isShareGroup) })
             }
             var entry = StandbyPointRecord.GroupOffset()
             (entry.topicId, entry.partition) = (

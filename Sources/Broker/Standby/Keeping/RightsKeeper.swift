@@ -9,8 +9,6 @@ internal import ApusWireProtocol
 /// the next point takes along.
 struct RightsKeeper {
     private static let pauseMilliseconds: Int64 = 2000
-    /// Records in one request. It is even, so that a new right stays with its note.
-    private static let recordLimit = 2000
 
     let source: Source
     let findings: SharedFindings
@@ -81,17 +79,18 @@ struct RightsKeeper {
         let plan = RightsPlan(
             theirs, inherited: described?.copiedRights ?? [], in: image, nodeUser: site.nodeUser(),
             keepsClusterRules: keepsClusterRules, random: site.world.random)
-        for start in stride(from: 0, to: plan.records.count, by: Self.recordLimit) {
-            let part = Array(plan.records[start...].prefix(Self.recordLimit))
-            try await site.change(.copyRights, in: image, records: part)
-        }
+        try await site.copy(rights: plan.records, in: image)
         if !plan.ownUsers.isEmpty {
             let users = plan.ownUsers.exactSet.sortedTexts.joined(separator: ", ")
             notes.append("these users keep the passwords that they have here: \(users)")
         }
-        let shares = try await read("share groups") { try await source.sharePositions() }
+        let inherited = Set(described?.copiedRights.compactMap(CopiedGroup.init(key:)) ?? [])
+        let shares = try await read("share groups") {
+            try await source.sharePositions(inherited: inherited)
+        }
         findings.withLock { [problems, notes] in
-            ($0.rightProblems, $0.rightNotes, $0.shareGroups) = (problems, notes, shares ?? [:])
+            ($0.rightProblems, $0.rightNotes, $0.shareGroups) = (problems, notes, shares)
+            $0.inheritedGroups = inherited
         }
     }
 

@@ -6,7 +6,6 @@ internal import ApusWireProtocol
 ///
 /// Invariants:
 /// - A point's marks and offsets are stored only when every partition has committed its part of it.
-/// - No group's offset passes the end of its partition's mark.
 /// - A partition leaves `cutting` only when all its in-sync replicas have been cut, and together with the offsets beyond the cut.
 struct PointPlan {
     enum Outcome: Equatable {
@@ -28,7 +27,7 @@ struct PointPlan {
     /// The topics that may lack a part of the point, so that a transaction may be torn.
     private(set) var incomplete: Set<ExactString> = []
     /// The copy of each of the point's partitions, and the mark that it gets if the point has arrived.
-    private var reached: [TopicIDPartition: (copy: TopicIDPartition, mark: StandbyMark)] = [:]
+    private(set) var reached: [TopicIDPartition: (copy: TopicIDPartition, mark: StandbyMark)] = [:]
 
     private let image: MetadataImage
     private let logs: [TopicIDPartition: StandbyTaskResponse.Log]
@@ -62,6 +61,7 @@ struct PointPlan {
                 theirs.map { $0.endOffset > copy.mark.end.rawValue } == true
                 && copy.mark.end > .zero
             react(to: copy, source, lacksDeletions: isOutdated && lacksDeletions(copy.id))
+            if image.isLeftBehind(copy.topic) { incomplete.insert(copy.topic.name.exact) }
             guard let point, let theirs else { continue }
             if copy.mark.phase == .diverged || source.gone.contains(copy.source.topic) {
                 incomplete.insert(copy.topic.name.exact)
@@ -98,7 +98,9 @@ struct PointPlan {
             let isShort =
                 log.isSettled && copy.mark.phase == .following
                 && log.endOffset < copy.mark.end.rawValue
-            if isShort || copy.mark.start > copy.mark.end || copy.mark.phase == .diverged {
+            if isShort || copy.mark.start > copy.mark.end || copy.mark.phase == .diverged
+                || image.isLeftBehind(copy.topic)
+            {
                 incomplete.insert(copy.topic.name.exact)
             }
             if copy.mark.phase == .cutting {
@@ -210,23 +212,9 @@ struct PointPlan {
     private mutating func wait(_ reason: String) {
         if outcome == .arrived { outcome = .waiting(reason) }
     }
+}
 
-    /// The offsets that differ from this cluster's, in order.
-    ///
-    /// - Parameter point: nil unless it has arrived.
-    func offsets(of point: SourcePoint?, over own: GroupValues) -> [(GroupPosition, GroupValue)] {
-        var wanted = GroupValues()
-        for (position, value) in own {
-            guard let limit = limits[position.partition], value.offset > limit else { continue }
-            wanted[position] = GroupValue(offset: limit)
-        }
-        for (theirs, var value) in point?.groups ?? [:] where value.offset >= .zero {
-            guard let (copy, mark) = reached[theirs.partition] else { continue }
-            let position = GroupPosition(
-                group: theirs.group, isShareGroup: theirs.isShareGroup, partition: copy)
-            value.offset = min(value.offset, mark.end)
-            wanted[position] = own[position] == value ? nil : value
-        }
-        return wanted.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
-    }
+extension MetadataImage {
+    /// Whether a copy is no longer chosen. The source's topic goes on, and a planned switch would not stop it.
+    func isLeftBehind(_ copy: TopicImage) -> Bool { standby?.choice.contains(copy.name) == false }
 }

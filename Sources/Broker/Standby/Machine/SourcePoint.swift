@@ -2,19 +2,28 @@ internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
+struct GroupName: Hashable, Comparable, Sendable {
+    let id: ExactString
+    let isShareGroup: Bool
+
+    static func < (left: Self, right: Self) -> Bool {
+        (left.id, left.isShareGroup ? 1 : 0) < (right.id, right.isShareGroup ? 1 : 0)
+    }
+}
+
 /// A group's position in one partition.
 struct GroupPosition: Hashable, Comparable, Sendable {
-    let group: ExactString
-    let isShareGroup: Bool
+    let group: GroupName
     let partition: TopicIDPartition
 
     static func < (left: Self, right: Self) -> Bool {
-        (left.group, left.isShareGroup ? 1 : 0, left.partition)
-            < (right.group, right.isShareGroup ? 1 : 0, right.partition)
+        (left.group, left.partition) < (right.group, right.partition)
     }
 }
 
 struct GroupValue: Equatable, Sendable {
+    static let deleted = GroupValue(offset: .none)
+
     var offset: Offset
     var metadata = ExactString("")
 }
@@ -30,6 +39,8 @@ struct SourcePoint: Sendable {
     var time: Timestamp
     var logs: [TopicIDPartition: StandbyTaskResponse.Log] = [:]
     var groups: GroupValues = [:]
+    /// If not, `groups` says nothing about them.
+    var hasShareGroups = false
     /// These may have committed while the ends were read. Always empty for Apus.
     var doubtful: [String] = []
     /// Later ends, below which those transactions are whole.
@@ -63,9 +74,10 @@ extension StandbyTaskResponse {
     var groupValues: GroupValues {
         var values = GroupValues()
         for group in groups {
+            let name = GroupName(id: group.id.exact, isShareGroup: false)
             for entry in group.offsets {
                 let id = TopicIDPartition(entry.topicId, PartitionIndex(entry.partition))
-                values[GroupPosition(group: group.id.exact, isShareGroup: false, partition: id)] =
+                values[GroupPosition(group: name, partition: id)] =
                     GroupValue(offset: Offset(entry.offset), metadata: entry.metadata.exact)
             }
         }

@@ -36,7 +36,7 @@ extension Source {
             return found
         }
         let starts = try await offsets(at: .earliest)
-        let groups = try await Self.groups(of: admin).filter { !$0.isShareGroup }
+        let groups = try await groups(of: admin).filter { !$0.isShareGroup }
         let before = try await Self.transactions(of: admin)
         point.groups = try await Self.positions(of: groups, in: ids, admin)
         let (stable, ends) = (try await offsets(at: .latestStable), try await offsets(at: .latest))
@@ -62,19 +62,26 @@ extension Source {
     }
 
     /// The start offsets of the share groups.
-    func sharePositions() async throws -> GroupValues {
+    func sharePositions(inherited: Set<CopiedGroup>) async throws -> GroupValues {
         let admin = try await admin()
-        let groups = try await Self.groups(of: admin).filter(\.isShareGroup)
+        let groups = try await groups(of: admin, inherited: inherited).filter(\.isShareGroup)
         if groups.isEmpty { return [:] }
         let ids = Dictionary(try await topics().map { ($0.name.exact, $0.id) }) { first, _ in first
         }
         return try await Self.positions(of: groups, in: ids, admin)
     }
 
-    private static func groups(of admin: Admin) async throws -> [ListedGroup] {
+    /// A listing leaves out the groups whose coordinator is moving, and those that are hidden. So those that were copied before
+    /// are asked for too, or they would be taken for deleted.
+    private func groups(of admin: Admin, inherited: Set<CopiedGroup> = []) async throws
+        -> [GroupName]
+    {
         let listing = try await admin.listGroups()
         if let failure = listing.failures.first { throw failure }
-        return listing.groups
+        let listed = listing.groups.map {
+            GroupName(id: $0.id.exact, isShareGroup: $0.isShareGroup)
+        }
+        return Set(listed + CopiedGroup.all(in: site.image).union(inherited).map(\.name)).sorted()
     }
 
     private static func transactions(of admin: Admin) async throws -> [ExactString:
@@ -91,25 +98,29 @@ extension Source {
     }
 
     private static func positions(
-        of groups: [ListedGroup], in topics: [ExactString: TopicID], _ admin: Admin
+        of groups: [GroupName], in topics: [ExactString: TopicID], _ admin: Admin
     ) async throws -> GroupValues {
         var values = GroupValues()
         for start in stride(from: 0, to: groups.count, by: groupLimit) {
             try await withThrowingTaskGroup(
-                of: (ListedGroup, [TopicPartition: CommittedOffset]).self
+                of: (GroupName, [TopicPartition: CommittedOffset]).self
             ) {
                 tasks in
                 for group in groups[start...].prefix(groupLimit) {
                     tasks.addTask {
                         let kind: GroupDescription.Kind? = group.isShareGroup ? .share : nil
-                        return (group, try await admin.offsets(ofGroup: group.id, kind))
+                        do {
+                            return (group, try await admin.offsets(ofGroup: group.id.text, kind))
+                        } catch let error as ClientError where error.isMissing {
+                            return (group, [:])
+                        }
                     }
                 }
                 for try await (group, offsets) in tasks {
                     for (partition, committed) in offsets {
                         guard let topic = topics[partition.topic] else { continue }
                         let position = GroupPosition(
-                            group: group.id.exact, isShareGroup: group.isShareGroup,
+                            group: group,
                             partition: TopicIDPartition(topic, partition.partition))
                         values[position] = GroupValue(
                             offset: committed.offset, metadata: committed.metadata.exact)

@@ -16,8 +16,10 @@ struct Findings: Sendable {
     var topics: SourceTopics?
     /// Of the last point. It also has those that the standby's user may not describe.
     var pointTopics: Set<TopicID> = []
-    /// From before the next point.
-    var shareGroups = GroupValues()
+    /// From before the next point; nil unless the source has shown them.
+    var shareGroups: GroupValues?
+    /// What the source has copied from this cluster, when that was its source.
+    var inheritedGroups: Set<CopiedGroup> = []
     /// When the newest point was asked for that is stored in full.
     var currentTime: Timestamp?
     /// Why there is no newer one.
@@ -58,10 +60,14 @@ struct Findings: Sendable {
             guard let topic = image.topic(id) else { continue }
             let row = row(of: topic, copy, in: standby)
             status.topics.append(row)
-            if self.topics?.gone.contains(copy.sourceID) == true {
+            if image.isLeftBehind(topic) {
+                problems.append(
+                    "topic \(topic.name) is no longer chosen, so clients would find it out of date after a "
+                        + "promotion; choose it again, or delete it here")
+            } else if self.topics?.gone.contains(copy.sourceID) == true {
                 notes.append(
-                    "topic \(topic.name) is kept, although the source has deleted it, hides it, or it is "
-                        + "no longer chosen; delete it here when you no longer need it")
+                    "topic \(topic.name) is kept, although the source has deleted it or hides it; "
+                        + "delete it here when you no longer need it")
             }
             for (partition, mark) in zip(topic.partitions, copy.marks) where mark.phase == .diverged
             {

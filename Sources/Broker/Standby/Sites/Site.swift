@@ -23,6 +23,9 @@ package final class Site: TaskExecutor {
         @Sendable (StandbyTaskRequest, BrokerID, @escaping @Sendable (StandbyTaskResponse) -> Void)
         -> Void
 
+    /// Rights in one request. It is even, so that a new right stays with its note.
+    private static let rightLimit = 2000
+
     let view: CurrentView
     let world: World
     let network: any Network
@@ -86,6 +89,13 @@ package final class Site: TaskExecutor {
         throw Refusal(
             ErrorCode(rawValue: response.errorCode) ?? .unknownServerError,
             response.errorMessage ?? "The controller refuses it.")
+    }
+
+    func copy(rights: [MetadataRecord], in image: MetadataImage) async throws {
+        for start in stride(from: 0, to: rights.count, by: Self.rightLimit) {
+            let part = Array(rights[start...].prefix(Self.rightLimit))
+            try await change(.copyRights, in: image, records: part)
+        }
     }
 
     func advance(to state: StandbyState, in image: MetadataImage) async throws {
