@@ -9,6 +9,7 @@ enum StandbyProgram {
     case reader
     /// Reads the committed results of the standby.
     case observer
+    case shrinkingWriter
 
     private typealias Topic = KafkaTopic<String?, String>
 
@@ -60,6 +61,7 @@ enum StandbyProgram {
                     }
                 }
             }
+        case .shrinkingWriter: try await ShrinkingTopics.write(in: process, with: kafka)
         case .reader:
             try await kafka.consume(Self.orders, group: "readers") { records in
                 for try await record in records { ledger.handled.insert(try record.value) }

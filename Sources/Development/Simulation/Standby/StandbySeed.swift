@@ -45,7 +45,7 @@ package final class StandbySeed {
         let counts = (0..<2).map { _ in sabotage == .none && random.chance(5) ? 1 : 3 }
         scene = try ClusterScene(
             of: counts[0], seed: random.next(), streaming: StreamingMix(seed: seed),
-            overrides: overrides,
+            overrides: overrides + ShrinkingTopics.settings,
             sabotage: sabotage, trace: trace)
         source = StandbySite(name: "east", nodes: scene.nodes)
         standby = StandbySite(
@@ -91,10 +91,11 @@ package final class StandbySeed {
                 try send(update, version: 1, to: site) { $0.errorCode == 0 }
             }
         }
-        for (name, count) in [
-            (StandbyLedger.orders, ledger.partitions), (StandbyLedger.results, 2),
-        ] {
-            let request = CreateTopicsRequest(name, partitions: count, replicas: -1)
+        let creations = [(StandbyLedger.orders, ledger.partitions), (StandbyLedger.results, 2)].map
+        {
+            CreateTopicsRequest($0, partitions: $1, replicas: -1)
+        }
+        for request in creations + ShrinkingTopics.creations {
             try send(request, version: 5, to: source) {
                 [0, ErrorCode.topicAlreadyExists.rawValue].contains($0.topics.first?.errorCode)
             }
@@ -131,7 +132,8 @@ package final class StandbySeed {
 
     private var isJoined: Bool {
         let topics = standby.nodes.image?.standby?.topics.values.map(\.marks) ?? []
-        return topics.count == 2 && topics.joined().allSatisfy { $0.phase == .following }
+        return topics.count == 2 + ShrinkingTopics.creations.count
+            && topics.joined().allSatisfy { $0.phase == .following }
     }
 
     /// Afterwards the sites have changed places, and the programs have finished their work on the new source.
@@ -156,6 +158,7 @@ package final class StandbySeed {
         endPrograms()
         if !isPlanned { ledger.acknowledged = [] }
         try heal()
+        if isPlanned { ShrinkingTopics.requireSame(on: source, and: standby, scene.judge) }
         let epochs = source.nodes.image?.topicsByName.filter { !$0.isInternal }.flatMap(
             \.partitions)
         let highest = epochs?.map(\.leaderEpoch.rawValue).max() ?? 0
@@ -174,6 +177,10 @@ package final class StandbySeed {
         let number = standby.nodes.image?.standby?.point.number
         if exchange(&checkedPoint, with: number) != number {
             ledger.requireRecordsOfOffsets(on: standby)
+            let marks = standby.nodes.image?.standby?.topics.values.flatMap(\.marks) ?? []
+            scene.judge.require(
+                marks.allSatisfy { $0.phase != .diverged },
+                "\(standby.name) has found a loss that its source has not had")
         }
     }
 
@@ -212,7 +219,8 @@ package final class StandbySeed {
     }
 
     private func startPrograms() {
-        for program in [StandbyProgram.writer, .job("one"), .job("two"), .reader] {
+        for program in [StandbyProgram.writer, .job("one"), .job("two"), .reader, .shrinkingWriter]
+        {
             start(program, on: source)
         }
     }
