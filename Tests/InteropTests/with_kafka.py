@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 import harness
-from apache import connect, migration, mirror, streams  # noqa: F401 (they add their cases)
+from apache import connect, migration, mirror, standby, streams  # noqa: F401 (they add their cases)
 from apache.distribution import KafkaContext
 
 

@@ -12,10 +12,13 @@ from confluent_kafka.admin import NewTopic
 from harness import Context
 from loads import PARTITIONS, PATIENCE
 
+#: Kafka's scripts otherwise open a port for it, on all interfaces.
+NO_JMX = {"KAFKA_JMX_OPTS": "-Dno.jmx"}
 #: Small and quick to start, because several run beside a cluster.
 JAVA = {
     "KAFKA_HEAP_OPTS": "-Xmx512m",
     "KAFKA_JVM_PERFORMANCE_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
+    **NO_JMX,
 }
 #: Of the nodes. Each of these partitions would only add to the time that a case takes.
 FEW_PARTITIONS = {

@@ -33,18 +33,18 @@ TOPICS = {
 }
 
 
-def scram_login(user: str) -> str:
+def scram_login(user: str, password: str | None = None) -> str:
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
-    return f'{module} required username="{user}" password="{secure.PASSWORDS[user]}";'
+    return f'{module} required username="{user}" password="{password or secure.PASSWORDS[user]}";'
 
 
-def java_login(user: str) -> dict[str, str]:
+def java_login(user: str, password: str | None = None) -> dict[str, str]:
     return {
         "security.protocol": "SASL_SSL",
         "ssl.truststore.type": "PEM",
         "ssl.truststore.location": secure.AUTHORITY,
         "sasl.mechanism": SCRAM,
-        "sasl.jaas.config": scram_login(user),
+        "sasl.jaas.config": scram_login(user, password),
     }
 
 
@@ -105,12 +105,12 @@ class Migration:
     def kafka(self, file: Path, script: str, *words: object) -> Broker:
         return self.context.script(file.parent / "kafka", script, *words)
 
-    def try_apus(self, words: str) -> subprocess.CompletedProcess[str]:
+    def try_apus(self, words: str, text: str = "") -> subprocess.CompletedProcess[str]:
         command = [self.context.apus, *words.split(), "-b", self.address, "--command-config", self.admin]
-        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=300)
+        return subprocess.run(command, input=text, capture_output=True, text=True, check=False, timeout=300)
 
-    def apus(self, words: str) -> str:
-        done = self.try_apus(words)
+    def apus(self, words: str, text: str = "") -> str:
+        done = self.try_apus(words, text)
         assert done.returncode == 0, f"apus {words}: {done.stdout}{done.stderr}"
         return done.stdout
 
