@@ -132,8 +132,8 @@ internal import Testing
     func chosenAgain() async throws {
         await west.follow(east)
         await west("standby start --source \(east.broker.address) --topic ordrs")
-        try await west.awaitText("t 1 kept -")
         try await west.awaitText("note: no topic of the source matches 'ordrs'")
+        try await west.awaitText(#""state":"kept""#, from: "standby status --json")
         #expect(await west.run("standby promote --execute").errors.contains("no longer chosen"))
         #expect(await west("standby promote --without-source").joined().contains("are there: t"))
         await west("topic delete t --execute")
@@ -164,8 +164,40 @@ internal import Testing
         await west("standby promote --execute")
         await west("group delete g --execute")
         await east.follow(west)
+        try await eventually(every: .milliseconds(50)) {
+            await east.run("group describe g").lines.allSatisfy { !$0.hasPrefix("t ") }
+        }
+        #expect(await east("consume t --group g --max 1") == ["a"])
         await east("standby promote --execute")
-        #expect(await east("consume t --group g") == ["a", "b", "c"])
+        #expect(await east("consume t --group g") == ["b", "c"])
+    }
+
+    @Test("a group that the source creates again as the other kind follows")
+    func otherKind() async throws {
+        await east("group reset-offsets one --share --topic t --to-offset 1 --execute")
+        await east("group reset-offsets two --topic t --to-offset 1 --execute")
+        await west.follow(east)
+        try await west.awaitText("one", from: "group list")
+        await east("group delete one two --execute")
+        await east("group reset-offsets one --topic t --to-offset 2 --execute")
+        await east("group reset-offsets two --share --topic t --to-offset 2 --execute")
+        await west("standby promote --execute")
+        #expect(await west("consume t --group one") == ["c"])
+        #expect(await west("group describe two --json").joined().contains(#""committed":2"#))
+    }
+
+    @Test("a compacted copy that was left out for longer than its tombstones last does not go on")
+    func pausedCompacted() async throws {
+        await east("topic create kv --config cleanup.policy=compact --config delete.retention.ms=1")
+        await east("produce kv -K =", input: "k=old\n")
+        await west.follow(east)
+        await west("standby start --source \(east.broker.address) --topic t")
+        _ = await west.run("standby status --wait-current")
+        await east("produce kv -K =", input: "k=new\n")
+        await west("standby start --source \(east.broker.address)")
+        try await west.awaitText("is kept and no longer copied")
+        await west("standby start --source \(east.broker.address) --set-aside")
+        try await west.awaitText("new", from: "consume kv")
     }
 
     @Test("the wrong direction is refused also for a topic that was copied twice")

@@ -1,5 +1,7 @@
 """Apus stands by for three nodes of Kafka, and takes over by plan and without them."""
 
+import json
+import subprocess
 from collections import defaultdict
 from contextlib import ExitStack, closing
 from itertools import count
@@ -42,6 +44,11 @@ def wait_current(standby: Apus) -> None:
     standby.run("standby", "status", "--wait-current", "--timeout", f"{PATIENCE}s", seconds=2 * PATIENCE)
 
 
+def problems(standby: Apus) -> list[str]:
+    command = [standby.executable, "standby", "status", "--json", "-b", standby.address]
+    return json.loads(subprocess.run(command, capture_output=True, check=False).stdout)["problems"]
+
+
 @case("standby: a planned switch from Kafka loses nothing, after kills of its nodes", seconds=1800)
 def planned_switch(context: KafkaContext) -> None:
     with ExitStack() as stack:
@@ -58,6 +65,11 @@ def planned_switch(context: KafkaContext) -> None:
             process.restart_after_kill()
             kafka.apus("cluster --wait-healthy --timeout 4m")
             loads.require_progress()
+        hide = "User:standby --operation Describe --topic closed"
+        kafka.apus(f"acl add --deny {hide}")
+        require("a hidden topic is named", True, lambda: any("exclude them: closed" in text for text in problems(standby)))
+        kafka.apus(f"acl remove --principal {hide} --execute")
+        require("problems", [], lambda: problems(standby), PATIENCE)
         assert b"plain" in standby.run("group", "describe", "deleted")
         kafka.apus("group delete deleted --execute")
         require_no_faults(loads.audit(TOPICS))

@@ -34,7 +34,7 @@ extension GroupShard {
     ///
     /// The offsets count as committed now, so that they do not expire at once. A negative one deletes the group's.
     ///
-    /// - Parameter overwrites: only the first of those conditions counts.
+    /// - Parameter overwrites: only the first of those conditions counts, and its error is GROUP_ID_NOT_FOUND.
     package mutating func adopt(
         _ adopted: [AdoptedOffset], for group: String, overwrites: Bool = false, _ call: ShardCall
     ) -> [GroupEffect] {
@@ -48,6 +48,9 @@ extension GroupShard {
         }
         var topic = OffsetCommitResponse.OffsetCommitResponseTopic()
         topic.partitions = [OffsetCommitResponse.OffsetCommitResponsePartition()]
+        if overwrites, case .share? = groups[group] {
+            topic.partitions[0].errorCode = ErrorCode.groupIdNotFound.rawValue
+        }
         var response = OffsetCommitResponse()
         response.topics = [topic]
         if records.isEmpty {

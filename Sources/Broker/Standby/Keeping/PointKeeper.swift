@@ -1,7 +1,6 @@
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusReplication
-internal import ApusSettings
 internal import ApusWireProtocol
 
 /// Stores the source's points, and carries out a promotion. All that it has decided is in the metadata, so any broker can go on.
@@ -17,8 +16,8 @@ struct PointKeeper {
     private static let stallMilliseconds: Int64 = 5000
     /// Kafka is taken to have no more writers after this time without a change. It is above the pace of automatic commits.
     private static let quietMilliseconds: Int64 = 10_000
-    /// The bytes of offsets in one record, and the transactional ids or topics.
-    private static let (offsetBytes, doubtfulLimit) = (2 << 20, 20)
+    /// The bytes of offsets in one record, and of the transactional ids or topics.
+    private static let (offsetBytes, nameBytes) = (2 << 20, 256 << 10)
 
     private let source: Source
     private let findings: SharedFindings
@@ -34,14 +33,22 @@ struct PointKeeper {
     private var hasHandedOver = false
     /// Why it has not.
     private var handoverFailure: String?
-    /// When each copy last had all that its source had.
-    private var currentTimes: [TopicIDPartition: Timestamp] = [:]
+    private var ages: CopyAges
+    /// The times of the newest point that is there in full, and of those that have arrived since.
+    private var arrivals: [Timestamp]
+    /// Of the last `OffsetPlan`.
+    private var missingOffsets: [GroupPosition: Timestamp] = [:]
 
     private var site: Site { source.site }
 
     init(_ source: Source, _ findings: SharedFindings) {
         self.source = source
         self.findings = findings
+        ages = CopyAges(on: source.site)
+        let stored = Timestamp(source.site.image.standby?.point.timeMs ?? -1)
+        let time = findings.withLock { $0.currentTime } ?? stored
+        arrivals = [time]
+        findings.withLock { $0.currentTime = time }
     }
 
     /// Ends when its task is cancelled, which each change of the standby's state leads to.
@@ -73,12 +80,16 @@ struct PointKeeper {
         let logs = try await site.ask(.survey).logsByID
         let (image, topics) = (site.image, findings.withLock { $0.topics })
         findings.withLock { $0.logs = logs }
+        ages.readPauses(in: image)
         let plan = PointPlan(
             following: topics == nil ? nil : pending, of: topics ?? SourceTopics(), in: image,
             logs: logs,
-            lacksDeletions: lacksDeletions)
-        noteCurrent(logs)
+            lacksDeletions: ages.lacksDeletions)
+        ages.noteCurrent(logs)
         let point = plan.outcome == .arrived ? pending : nil
+        if let point {
+            try await site.copy(rights: ages.pauseRecords(at: point, in: image), in: image)
+        }
         try await store(plan, point, in: image)
         let size = Int64(logs.count + (pending?.groups.count ?? 0))
         if case .waiting(let reason) = plan.outcome {
@@ -91,9 +102,17 @@ struct PointKeeper {
             wait("the source's topics or leaders have changed since its last point")
             return Self.pauses.point
         }
-        findings.withLock { ($0.currentTime, $0.obstacle) = (point.time, "") }
+        noteArrival(of: point)
         if image.standby?.state == .switching { try await endSwitch(at: point, plan) }
         return Self.pauses.point + size / 20
+    }
+
+    /// A point is not there in full before its deletions are.
+    private mutating func noteArrival(of point: SourcePoint) {
+        arrivals.append(point.time)
+        let incomplete = missingOffsets.values.min() ?? Timestamp(.max)
+        arrivals.removeFirst(arrivals.lastIndex { $0 < incomplete } ?? 0)
+        findings.withLock { [time = arrivals[0]] in ($0.currentTime, $0.obstacle) = (time, "") }
     }
 
     private mutating func takePoint() async throws -> SourcePoint {
@@ -103,7 +122,11 @@ struct PointKeeper {
         }
         let shareGroups = findings.withLock { $0.shareGroups }
         var (point, kind) = try await source.takePoint()
-        point.groups.merge(shareGroups ?? [:]) { first, _ in first }
+        // A name belongs to one kind of group, and the point is newer.
+        let taken = Set(point.groups.keys.map(\.group.id))
+        for (position, value) in shareGroups ?? [:] where !taken.contains(position.group.id) {
+            point.groups[position] = value
+        }
         point.hasShareGroups = shareGroups != nil
         let topics = Set(point.logs.keys.map(\.topic))
         findings.withLock { [kind] in ($0.sourceKind, $0.pointTopics) = (kind, topics) }
@@ -129,42 +152,6 @@ struct PointKeeper {
         return true
     }
 
-    private func settings(of id: TopicID) -> TopicConfiguration? {
-        let cluster = site.view.now
-        return cluster.image.topic(id).map {
-            TopicConfiguration(
-                overrides: cluster.image.settingsInForce(of: $0), broker: cluster.settings)
-        }
-    }
-
-    /// Short retentions are left out: even a standby that keeps up could not tell.
-    private func lacksDeletions(_ id: TopicIDPartition) -> Bool {
-        guard let time = site.image.standby?.point.timeMs, time >= 0 else { return false }
-        let age = site.world.clock.wall().rawValue - max(time, currentTimes[id]?.rawValue ?? 0)
-        guard age >= 3_600_000, let settings = settings(of: id.topic) else { return false }
-        return settings.compacts && age > settings.deleteRetentionMilliseconds
-    }
-
-    private mutating func noteCurrent(_ logs: [TopicIDPartition: StandbyTaskResponse.Log]) {
-        let now = site.world.clock.wall()
-        currentTimes = currentTimes.filter { site.image.topic($0.key.topic) != nil }
-        for (id, log) in logs
-        where log.problem.isEmpty && (0...max(log.endOffset, 0)).contains(log.sourceEnd)
-            && !lacksDeletions(id)
-        {
-            currentTimes[id] = now
-        }
-    }
-
-    /// While a point was on its way for long, the source may have compacted its records away for later ones.
-    private func compactedTopics(of point: SourcePoint, in image: MetadataImage) -> [ExactString] {
-        guard site.world.clock.wall().rawValue - point.time.rawValue > Findings.patienceMilliseconds
-        else { return [] }
-        return image.standby?.topics.keys.compactMap {
-            settings(of: $0)?.compacts == true ? image.topic($0)?.name.exact : nil
-        } ?? []
-    }
-
     /// Kafka cannot stop its writes, so the operator does.
     private mutating func endSwitch(at point: SourcePoint, _ plan: PointPlan) async throws {
         let ends = point.logs.mapValues(\.endOffset)
@@ -178,7 +165,7 @@ struct PointKeeper {
             wait("the source has not handed over: \(handoverFailure ?? "it has yet to be asked")")
         } else if let name = plan.incomplete.min() {
             wait("the switch would lose records of \(name.text), which is not being copied")
-        } else if isKafka ? isQuiet : point.isFinal {
+        } else if isKafka ? isQuiet : point.isFinal, missingOffsets.isEmpty {
             try await site.advance(to: .promoting, in: site.image)
         } else {
             wait(
@@ -216,10 +203,11 @@ struct PointKeeper {
         try site.require(own, covers: CoordinatorTopic.offsets)
         let offsets = OffsetPlan(
             point, plan, over: own.groupValues.merging(shares) { $1 },
-            inherited: findings.withLock { $0.inheritedGroups }, in: image)
+            missing: missingOffsets, in: image)
         try await site.copy(rights: offsets.notes.before, in: image)
         try await store(plan, point, offsets.changes, in: image)
         try await site.copy(rights: offsets.notes.after, in: image)
+        missingOffsets = offsets.missing
     }
 
     private mutating func store(
@@ -230,11 +218,11 @@ struct PointKeeper {
         var offsets = changes[...]
         var incomplete = record.incompleteTopics.exactSet
         if let point {
-            incomplete = plan.incomplete.union(compactedTopics(of: point, in: image))
+            incomplete = plan.incomplete.union(ages.compactedTopics(of: point, in: image))
         } else if image.standby?.isCopying == false {
             incomplete.formUnion(plan.incomplete)
         }
-        let named = Array(incomplete.sortedTexts.prefix(Self.doubtfulLimit))
+        let named = Self.bounded(incomplete.sortedTexts)
         var isDue = exchange(&record.incompleteTopics, with: named) != named
         isDue = isDue || !plan.marks.isEmpty || !offsets.isEmpty
         if let point {
@@ -245,7 +233,7 @@ struct PointKeeper {
             (record.timeMs, record.doubtfulCount) = (
                 point.time.rawValue, Int32(clamping: point.doubtful.count)
             )
-            record.doubtfulTransactions = Array(point.doubtful.prefix(Self.doubtfulLimit))
+            record.doubtfulTransactions = Self.bounded(point.doubtful)
         }
         guard isDue else { return }
         // If the offsets need several records, the marks come first: a crash between them repeats records, and skips none.
@@ -274,7 +262,9 @@ struct PointKeeper {
             for (position, value) in part where position.group.isShareGroup {
                 shares[position] = value
             }
+            // The next keeper would repeat a deletion, although the name may be a reader's of this cluster by then.
         } while !offsets.isEmpty
+            || record.groups.flatMap(\.offsets).contains(where: { $0.offset < 0 })
     }
 
     /// Returns when the coordinators have the offsets of the stored point.
@@ -291,6 +281,15 @@ struct PointKeeper {
             }
         }
         storedNumber = point.number
+    }
+
+    private static func bounded(_ names: [String]) -> [String] {
+        var bytes = 0
+        return Array(
+            names.prefix {
+                bytes += $0.utf8.count + 1
+                return bytes <= nameBytes
+            })
     }
 
     private static func records(of marks: [TopicIDPartition: StandbyMark], in image: MetadataImage)

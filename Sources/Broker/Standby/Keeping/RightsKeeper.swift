@@ -84,14 +84,32 @@ struct RightsKeeper {
             let users = plan.ownUsers.exactSet.sortedTexts.joined(separator: ", ")
             notes.append("these users keep the passwords that they have here: \(users)")
         }
-        let inherited = Set(described?.copiedRights.compactMap(CopiedGroup.init(key:)) ?? [])
-        let shares = try await read("share groups") {
-            try await source.sharePositions(inherited: inherited)
+        try await inheritGroups(described?.copiedRights ?? [])
+        if described == nil,
+            let hidden = try await read("topics that are hidden", source.hiddenTopics),
+            !hidden.isEmpty
+        {
+            problems.append(
+                "the standby's user may not describe these topics of the source, so they are not copied; allow that, "
+                    + "or exclude them: \(hidden.joined(separator: ", "))")
         }
+        let shares = try await read("share groups") { try await source.sharePositions() }
         findings.withLock { [problems, notes] in
             ($0.rightProblems, $0.rightNotes, $0.shareGroups) = (problems, notes, shares)
-            $0.inheritedGroups = inherited
         }
+    }
+
+    /// On the way back, this cluster's own offsets are the source's too. That is noted once, because the source's notes stay.
+    private func inheritGroups(_ keys: [String]) async throws {
+        let image = site.image
+        let done = StandbyNote.inherited(term: image.standbyTerm)
+        if keys.isEmpty || image.standby?.rights[done.key.exact] != nil { return }
+        let groups = keys.compactMap(StandbyNote.init(key:)).filter { $0.group != nil }
+        let earlier = image.standbyNotes.filter { if case .inherited = $0 { true } else { false } }
+        try await site.copy(
+            rights: StandbyNote.records(adding: groups, removing: earlier)
+                + StandbyNote.records(adding: [done], removing: []), in: image)
+        try await site.awaitImage { $0.rights[done.key.exact] != nil }
     }
 
     private func acls(of admin: Admin, notes: inout [String]) async throws -> [MetadataRecord] {

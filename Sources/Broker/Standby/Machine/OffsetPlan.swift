@@ -2,34 +2,6 @@ internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// A group's offsets in one topic are the source's. The metadata notes that beside the rights that were copied.
-struct CopiedGroup: Hashable, Sendable {
-    let name: GroupName
-    let topic: ExactString
-
-    init(_ name: GroupName, in topic: ExactString) {
-        self.name = name
-        self.topic = topic
-    }
-
-    /// nil for the key of a right.
-    init?(key: String) {
-        let parts = key.split(separator: "\0", maxSplits: 2, omittingEmptySubsequences: false)
-        guard parts.count == 3, parts[0] == "offsets" || parts[0] == "shares" else { return nil }
-        self.init(
-            GroupName(id: String(parts[2]).exact, isShareGroup: parts[0] == "shares"),
-            in: String(parts[1]).exact)
-    }
-
-    var key: String {
-        "\(name.isShareGroup ? "shares" : "offsets")\0\(topic.text)\0\(name.id.text)"
-    }
-
-    static func all(in image: MetadataImage) -> Set<CopiedGroup> {
-        Set(image.standby?.rights.keys.compactMap { CopiedGroup(key: $0.text) } ?? [])
-    }
-}
-
 /// What has to change so that this cluster has the offsets of a point. Performs no I/O.
 ///
 /// Invariants:
@@ -38,72 +10,86 @@ struct CopiedGroup: Hashable, Sendable {
 /// - A group that never had offsets from the source keeps its own. So a group is noted before its offsets are stored, and until
 ///   they are deleted.
 struct OffsetPlan {
-    /// In order.
-    let changes: [(GroupPosition, GroupValue)]
+    /// A topic that is being deleted may lose its offsets before its logs. Its copy has to keep both.
+    private static let deletionMilliseconds: Int64 = 2000
+
+    private var wanted = GroupValues()
+    private let own: GroupValues
+    /// The offsets that the source lacks and that are not deleted yet, with the time of the first point that lacked each.
+    private(set) var missing: [GroupPosition: Timestamp]
     /// To be stored before the changes, and after them.
-    let notes: (before: [MetadataRecord], after: [MetadataRecord])
+    private(set) var notes: (before: [MetadataRecord], after: [MetadataRecord]) = ([], [])
 
     /// - Parameters:
     ///   - point: nil unless it has arrived.
     ///   - own: this cluster's offsets. Of share groups it has those that are known.
-    ///   - inherited: what the source has copied from this cluster, when that was its source.
+    ///   - missing: of the previous plan.
     init(
         _ point: SourcePoint?, _ plan: PointPlan, over own: GroupValues,
-        inherited: Set<CopiedGroup>, in image: MetadataImage
+        missing: [GroupPosition: Timestamp], in image: MetadataImage
     ) {
-        var wanted = GroupValues()
+        (self.own, self.missing) = (own, missing)
         for (position, value) in own {
             guard let limit = plan.limits[position.partition], value.offset > limit else {
                 continue
             }
             wanted[position] = GroupValue(offset: limit)
         }
-        let reached = point == nil ? [:] : plan.reached
+        guard let point else { return }
         var theirs = GroupValues()
-        for (position, var value) in point?.groups ?? [:] where value.offset >= .zero {
-            guard let (copy, mark) = reached[position.partition] else { continue }
+        var present: Set<CopiedGroup> = []
+        for (position, var value) in point.groups where value.offset >= .zero {
+            guard let (copy, mark) = plan.reached[position.partition],
+                let topic = image.topic(copy.topic)
+            else { continue }
             value.offset = min(value.offset, mark.end)
             theirs[GroupPosition(group: position.group, partition: copy)] = value
-        }
-        let copies = Dictionary(grouping: reached.values.map(\.copy)) {
-            image.topic($0.topic)?.name.exact
-        }
-        let present = Set(
-            theirs.keys.compactMap { position in
-                image.topic(position.partition.topic).map {
-                    CopiedGroup(position.group, in: $0.name.exact)
-                }
-            })
-        let noted = CopiedGroup.all(in: image)
-        let shown = noted.union(inherited).filter {
-            copies[$0.topic] != nil && (!$0.name.isShareGroup || point?.hasShareGroups == true)
-        }
-        // A share group can lose its positions only in a whole topic.
-        for group in shown where !(group.name.isShareGroup && present.contains(group)) {
-            for copy in copies[group.topic] ?? [] {
-                let position = GroupPosition(group: group.name, partition: copy)
-                guard theirs[position] == nil, group.name.isShareGroup || own[position] != nil
-                else { continue }
-                theirs[position] = .deleted
-            }
+            present.insert(CopiedGroup(name: position.group, topic: topic.name.exact))
         }
         wanted.merge(theirs) { $1 }
-        changes = wanted.filter { own[$0.key] != $0.value }.sorted { $0.key < $1.key }.map {
-            ($0.key, $0.value)
+        let copies = Dictionary(grouping: plan.reached.values.map(\.copy)) {
+            image.topic($0.topic)?.name.exact
         }
-        let ended = noted.filter {
-            point != nil && (shown.contains($0) || image.topicIDs[$0.topic.text] == nil)
+        let noted = Set(image.standbyNotes.compactMap(\.group))
+        var ended = noted.filter { image.topicIDs[$0.topic.text] == nil }
+        self.missing = [:]
+        for group in noted {
+            // A share group can lose its positions only in a whole topic.
+            guard let partitions = copies[group.topic],
+                !group.name.isShareGroup || point.hasShareGroups && !present.contains(group)
+            else { continue }
+            let lacked = partitions.map { GroupPosition(group: group.name, partition: $0) }.filter {
+                theirs[$0] == nil && (group.name.isShareGroup || own[$0] != nil)
+            }
+            let areGone = delete(lacked, at: point.time, missingSince: missing)
+            if areGone, !present.contains(group) { ended.insert(group) }
         }
         notes = (
-            Self.records(of: present.subtracting(noted), areRemoved: false),
-            Self.records(of: ended.subtracting(present), areRemoved: true)
+            StandbyNote.records(
+                adding: present.subtracting(noted).map { .copied($0) }, removing: []),
+            StandbyNote.records(adding: [], removing: ended.map { .copied($0) })
         )
     }
 
-    private static func records(of groups: Set<CopiedGroup>, areRemoved: Bool) -> [MetadataRecord] {
-        groups.map(\.key.exact).sorted().filter {
-            $0.text.utf8.count <= MetadataLogCodec.stringLimit
+    /// Returns whether all have been missing for long enough.
+    private mutating func delete(
+        _ positions: [GroupPosition], at time: Timestamp, missingSince: [GroupPosition: Timestamp]
+    ) -> Bool {
+        for position in positions {
+            let since = min(missingSince[position] ?? time, time)
+            if time.rawValue - since.rawValue < Self.deletionMilliseconds {
+                missing[position] = since
+            } else {
+                wanted[position] = .deleted
+            }
         }
-        .map { key in .standbyRight(.with { ($0.key, $0.isRemoved) = (key.text, areRemoved) }) }
+        return positions.allSatisfy { missing[$0] == nil }
+    }
+
+    /// In order.
+    var changes: [(GroupPosition, GroupValue)] {
+        wanted.filter { own[$0.key] != $0.value }.sorted { $0.key < $1.key }.map {
+            ($0.key, $0.value)
+        }
     }
 }

@@ -40,11 +40,16 @@ extension Source {
         let before = try await Self.transactions(of: admin)
         point.groups = try await Self.positions(of: groups, in: ids, admin)
         let (stable, ends) = (try await offsets(at: .latestStable), try await offsets(at: .latest))
-        point.doubtful = try await Self.transactions(of: admin).filter { id, after in
-            guard let known = before[id], !after.state.hasPrefix("Prepare") else { return true }
-            return (known.producer, known.epoch, known.start, known.state)
-                != (after.producer, after.epoch, after.start, after.state)
-        }.keys.sortedTexts
+        let later = try await Self.transactions(of: admin)
+        try await requireCoordinators()
+        point.doubtful =
+            Set(before.keys).union(later.keys).filter { id in
+                guard let known = before[id], let after = later[id],
+                    !after.state.hasPrefix("Prepare")
+                else { return true }
+                return (known.producer, known.epoch, known.start, known.state)
+                    != (after.producer, after.epoch, after.start, after.state)
+            }.sortedTexts
         if !point.doubtful.isEmpty { point.laterEnds = try await offsets(at: .latest) }
         for topic in topics {
             for partition in topic.partitions {
@@ -61,10 +66,18 @@ extension Source {
         }
     }
 
+    /// A listing leaves out the transactional ids that have no coordinator.
+    private func requireCoordinators() async throws {
+        let name = CoordinatorTopic.transactions
+        let partitions = try await cluster().describe(topics: [name]).topics.flatMap(\.partitions)
+        if partitions.allSatisfy({ $0.leader != nil }) { return }
+        throw Obstacle("a partition of \(name) has no leader")
+    }
+
     /// The start offsets of the share groups.
-    func sharePositions(inherited: Set<CopiedGroup>) async throws -> GroupValues {
+    func sharePositions() async throws -> GroupValues {
         let admin = try await admin()
-        let groups = try await groups(of: admin, inherited: inherited).filter(\.isShareGroup)
+        let groups = try await groups(of: admin).filter(\.isShareGroup)
         if groups.isEmpty { return [:] }
         let ids = Dictionary(try await topics().map { ($0.name.exact, $0.id) }) { first, _ in first
         }
@@ -73,7 +86,7 @@ extension Source {
 
     /// A listing leaves out the groups whose coordinator is moving, and those that are hidden. So those that were copied before
     /// are asked for too, or they would be taken for deleted.
-    private func groups(of admin: Admin, inherited: Set<CopiedGroup> = []) async throws
+    private func groups(of admin: Admin) async throws
         -> [GroupName]
     {
         let listing = try await admin.listGroups()
@@ -81,7 +94,7 @@ extension Source {
         let listed = listing.groups.map {
             GroupName(id: $0.id.exact, isShareGroup: $0.isShareGroup)
         }
-        return Set(listed + CopiedGroup.all(in: site.image).union(inherited).map(\.name)).sorted()
+        return Set(listed + site.image.standbyNotes.compactMap(\.group?.name)).sorted()
     }
 
     private static func transactions(of admin: Admin) async throws -> [ExactString:

@@ -18,8 +18,6 @@ struct Findings: Sendable {
     var pointTopics: Set<TopicID> = []
     /// From before the next point; nil unless the source has shown them.
     var shareGroups: GroupValues?
-    /// What the source has copied from this cluster, when that was its source.
-    var inheritedGroups: Set<CopiedGroup> = []
     /// When the newest point was asked for that is stored in full.
     var currentTime: Timestamp?
     /// Why there is no newer one.

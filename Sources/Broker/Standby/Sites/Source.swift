@@ -47,6 +47,12 @@ actor Source {
         }
     }
 
+    /// The chosen topics that `topics` leaves out without a word. An Apus source has them in its points.
+    func hiddenTopics() async throws -> [String] {
+        let visible = try await cluster().describe(topics: nil).topics.map(\.name)
+        return try await admin().hiddenTopics(besides: visible).filter(choice.contains)
+    }
+
     /// Asks an Apus. nil if the source has only Kafka's requests.
     func ask(_ command: StandbyCommand) async throws -> ManageStandbyResponse? {
         var told = StandbyRecord()
