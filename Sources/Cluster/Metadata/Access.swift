@@ -21,6 +21,21 @@ package final class Access: Sendable {
     }
 
     package func allows(_ wish: AccessOperation, _ resource: AccessResource) -> Bool {
+        if resource.type == .topic, TopicName.isAudit(resource.name) {
+            return allowsWithAudit(wish)
+        }
+        return isGranted(wish, resource)
+    }
+
+    /// An ACL for all topics does not open the audit topic, which tells of the whole cluster. Only nodes write to it.
+    @inline(never) private func allowsWithAudit(_ wish: AccessOperation) -> Bool {
+        if wish == .write { return isGranted(.clusterAction, .cluster) }
+        return isGranted(.describe, .cluster) && isGranted(wish, .topic(TopicName.audit))
+    }
+
+    @inline(__always) private func isGranted(_ wish: AccessOperation, _ resource: AccessResource)
+        -> Bool
+    {
         let isAllowed = policy.allows(
             wish, of: principal, from: client, resource, by: image.accessRules)
         if !isAllowed { denial.withLock { $0 = Denial(wish: wish, resource: resource) } }
@@ -55,7 +70,7 @@ package final class Access: Sendable {
 /// What somebody wanted and was not allowed.
 package struct Denial: Sendable, CustomStringConvertible {
     package let wish: AccessOperation
-    let resource: AccessResource
+    package let resource: AccessResource
 
     /// Such as `Write on Topic 'orders'`.
     package var description: String {

@@ -74,6 +74,12 @@ package struct BrokerConfiguration: Sendable {
         [offsetsTopic, transactionsTopic, shareStatesTopic]
     }
 
+    // Audit events.
+    package let audits: Bool
+    /// Whether they are also written to `auditTopic`.
+    package let writesAuditTopic: Bool
+    package let auditTopic: CoordinatorTopic
+
     // Rounds of background work.
     package let retentionCheckMilliseconds: Int64
     package let flushCheckMilliseconds: Int64
@@ -136,6 +142,10 @@ package struct BrokerConfiguration: Sendable {
         verifiesTransactions = values.bool("transaction.partition.verification.enable")
         shareCoordinator = ShareCoordinatorSettings(values)
         shareStatesTopic = .ofShareStates(values)
+
+        audits = values.bool("audit.enable")
+        writesAuditTopic = audits && values.bool("audit.topic.enable")
+        auditTopic = .ofAudit(values, replicationFactor: offsetsTopic.replicationFactor)
 
         retentionCheckMilliseconds = values.int64("log.retention.check.interval.ms")
         flushCheckMilliseconds = values.int64("log.flush.scheduler.interval.ms")
@@ -262,6 +272,18 @@ extension CoordinatorTopic {
             compression: Compression(
                 rawValue: Int8(clamping: values.int("offsets.topic.compression.codec"))) ?? .none,
             loadBytes: values.int("offsets.load.buffer.size"))
+    }
+
+    fileprivate static func ofAudit(_ values: ConfigurationValues, replicationFactor: Int16)
+        -> CoordinatorTopic
+    {
+        let size = values.int64("audit.topic.retention.bytes")
+        // Retention deletes whole segments, so the topic exceeds its size by up to one of them.
+        var topic = CoordinatorTopic(
+            name: TopicName.audit, partitions: 1, replicationFactor: replicationFactor,
+            segmentBytes: Int(min(size / 8, 1 << 30)), compression: .none, loadBytes: 0)
+        topic.retentionBytes = size
+        return topic
     }
 
     fileprivate static func ofTransactions(_ values: ConfigurationValues) -> CoordinatorTopic {

@@ -8,6 +8,7 @@ extension ConfigurationKey {
         ("ZooKeeper", zooKeeperKeys),
         ("Network", networkKeys),
         ("Security", securityKeys),
+        ("Audit events", auditKeys),
         ("Topics and clients", topicManagementKeys),
         ("Replicas", replicaKeys),
         ("Balancing", balanceKeys),

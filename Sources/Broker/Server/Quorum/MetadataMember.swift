@@ -184,11 +184,12 @@ extension ControllerSettings {
             minimumInSync: configuration.isSet(MetadataImage.minimumSetting)
                 ? configuration.topicDefaults.minInSyncReplicas : nil,
             topicDeletionEnabled: configuration.deleteTopicsEnabled,
-            internalTopics: configuration.coordinatorTopics,
+            internalTopics: configuration.coordinatorTopics + [configuration.auditTopic],
             initialMetadataVersion: features.metadataVersion, initialFeatures: features.others,
             initialCredentials: features.credentials,
             supportedFeatures: SupportedFeatures.all(withArchives: true))
         isAlone = !configuration.canHavePeers
+        protectsAuditTopic = configuration.writesAuditTopic
         volumeIgnoresCase = storage.directories.contains { (try? $0.ignoresCase) == true }
     }
 }

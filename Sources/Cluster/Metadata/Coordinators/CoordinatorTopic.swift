@@ -2,7 +2,8 @@ package import ApusPrimitives
 package import ApusRecordFormat
 package import ApusWireProtocol
 
-/// The topic in which coordinators of one kind keep their state, and how it is made on first use.
+/// The topic in which coordinators of one kind keep their state, and how it is made on first use. The audit topic is
+/// made in the same way.
 package struct CoordinatorTopic: Equatable, Sendable {
     /// That of groups and their offsets.
     package static let offsets = "__consumer_offsets"
@@ -25,6 +26,8 @@ package struct CoordinatorTopic: Equatable, Sendable {
     /// How long a response waits for its records to be committed. The default is that of Kafka's
     /// `offsets.commit.timeout.ms`.
     package var commitMilliseconds: Int64 = 5000
+    /// Set for a topic that loses its oldest records beyond this size, and none for another reason.
+    package var retentionBytes: Int64?
 
     /// The request's part that makes the topic in a cluster of so many live brokers.
     package func creation(brokers: Int) -> CreateTopicsRequest.CreatableTopic {
@@ -33,13 +36,23 @@ package struct CoordinatorTopic: Equatable, Sendable {
         topic.numPartitions = partitions
         topic.replicationFactor = Int16(clamping: max(1, min(Int(replicationFactor), brokers)))
         var settings = [
-            ("cleanup.policy", name == Self.shareStates ? "delete" : "compact"),
+            (
+                "cleanup.policy",
+                name == Self.shareStates || retentionBytes != nil ? "delete" : "compact"
+            ),
             ("compression.type", name == Self.transactions ? "uncompressed" : "producer"),
             ("segment.bytes", String(segmentBytes)),
         ]
         // Only the share coordinator knows which of its records are no longer needed.
         if name == Self.shareStates {
             settings += [("retention.ms", "-1"), ("retention.bytes", "-1")]
+        }
+        if let retentionBytes {
+            // Its own settings, so that no default of the cluster removes or refuses records.
+            settings += [
+                ("retention.ms", "-1"), ("retention.bytes", String(retentionBytes)),
+                ("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "1048588"),
+            ]
         }
         if let minInSyncReplicas {
             settings.append(("min.insync.replicas", String(minInSyncReplicas)))

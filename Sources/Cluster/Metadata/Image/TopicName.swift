@@ -5,12 +5,19 @@ package enum TopicName {
     package static let maximumLength = 249
     /// The log of the metadata itself, which is no topic.
     package static let clusterMetadata = "__cluster_metadata"
+    /// The topic in which nodes record who has changed what.
+    package static let audit = "__apus_audit"
 
     /// Whether brokers keep the topic for themselves.
     package static func isInternal(_ name: String) -> Bool {
         name.utf8.first == UInt8(ascii: "_")
             && (name == "__consumer_offsets" || name == "__transaction_state"
-                || name == "__share_group_state")
+                || name == "__share_group_state" || name == "__apus_audit")
+    }
+
+    /// Whether this is `audit`. Most names fail at their first byte.
+    package static func isAudit(_ name: String) -> Bool {
+        name.utf8.first == UInt8(ascii: "_") && name.exact == audit.exact
     }
 
     /// Why no topic can have this name; nil when one can.

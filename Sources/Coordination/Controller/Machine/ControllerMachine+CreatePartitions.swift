@@ -44,6 +44,10 @@ extension ControllerMachine {
         guard let topic = image.topic(named: request.name) else {
             throw Refusal(.unknownTopicOrPartition, "There is no topic '\(request.name)'.")
         }
+        if TopicName.isAudit(topic.name) {
+            throw Refusal(
+                .invalidRequest, "'\(topic.name)' is an internal topic with one partition.")
+        }
         if TopicName.isInternal(topic.name) {
             throw Refusal(
                 .invalidRequest,

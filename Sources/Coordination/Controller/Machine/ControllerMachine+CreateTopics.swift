@@ -66,6 +66,8 @@ extension ControllerMachine {
             return topic
         }
         let defaults = design.creation(brokers: image.brokers.keys.count { image.isActive($0) })
+        // Otherwise whoever creates the audit topic first could choose how little it keeps.
+        if TopicName.isAudit(topic.name) { return defaults }
         var topic = topic
         if topic.assignments.isEmpty {
             if topic.numPartitions == -1 { topic.numPartitions = defaults.numPartitions }
@@ -108,6 +110,13 @@ extension ControllerMachine {
         }
         if image.topicIDs[name] != nil {
             throw Refusal(.topicAlreadyExists, "Topic '\(name)' already exists.")
+        }
+        // Such a topic would keep the audit topic from being created.
+        if !TopicName.isAudit(name),
+            TopicName.confusionKey(of: name)?.exact == TopicName.audit.exact
+        {
+            throw Refusal(
+                .invalidTopicException, "Topic '\(name)' collides with '\(TopicName.audit)'.")
         }
         let confusable =
             image.topicConfusable(with: name)

@@ -31,6 +31,7 @@ extension ControllerMachine {
                         "The topic occurs more than once in the request, by name or by id.")
                 }
                 if let problem = target.problem { throw problem }
+                try checkDeletion(ofTopic: target.name ?? "")
                 if case .deleted = target {
                     response.responses.append(result)
                     continue

@@ -62,8 +62,11 @@ extension ControllerMachine {
                         .invalidRequest, "The resource occurs more than once in the request.")
                 }
                 let resource = try existingResource(key)
-                let added = try self.records(
-                    for: changes(resource, position), of: resource, context)
+                let wanted = try changes(resource, position)
+                for change in wanted {
+                    try checkAuditSetting(change.name, change.value, of: resource)
+                }
+                let added = try self.records(for: wanted, of: resource, context)
                 guard records.count + added.count <= Self.recordLimit else {
                     throw Refusal(
                         .policyViolation,

@@ -21,7 +21,8 @@ extension ControllerMachine {
         if isSabotaged("unsyncedCoordinators") { return Decision([]) }
         #endif
         let image = self.image
-        let internalTopics = settings.internalTopics.map(\.name).sorted().compactMap(image.topic)
+        let internalTopics = settings.internalTopics.map(\.name).filter { !TopicName.isAudit($0) }
+            .sorted().compactMap(image.topic)
         if internalTopics.isEmpty { return Decision([]) }
         let mayBeSynced = schema.isOn(Self.syncSetting, in: image)
         let resources =

@@ -70,7 +70,9 @@ package struct ControllerSettings: Sendable {
     package var isAlone = false
     /// A volume of this node ignores case. Those of the brokers are taken to be alike.
     package var volumeIgnoresCase = false
-    /// What the coordinators' topics are to be like, once there are enough brokers.
+    /// `audit.topic.enable`
+    package var protectsAuditTopic = true
+    /// What the coordinators' topics and the audit topic are to be like, once there are enough brokers.
     package let internalTopics: [CoordinatorTopic]
     /// The level that a new cluster starts at.
     package let initialMetadataVersion: MetadataVersion
