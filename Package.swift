@@ -140,6 +140,7 @@ let sources: [Target] = [
         ["ApusNetworking", "ApusPrimitives", "ApusSecurity", "ApusWireProtocol"]),
 
     module("ApusAccessControl", "Cluster/AccessControl", ["ApusPrimitives", "ApusWireProtocol"]),
+    module("ApusAudit", "Cluster/Audit", ["ApusJSONText", "ApusNetworking", "ApusPrimitives"]),
     module(
         "ApusMetadata", "Cluster/Metadata",
         ["ApusAccessControl", "ApusPrimitives", "ApusRecordFormat", "ApusWireProtocol"]),
@@ -194,7 +195,8 @@ let sources: [Target] = [
     module(
         "ApusRequests", "Broker/Requests",
         [
-            "ApusConnections", "ApusCoordination", "ApusGroupsAndTransactions", "ApusHTTP",
+            "ApusAudit", "ApusConnections", "ApusCoordination", "ApusGroupsAndTransactions",
+            "ApusHTTP",
             "ApusHealing", "ApusLogEngine", "ApusMetadata", "ApusNetworking", "ApusPatterns",
             "ApusPrimitives", "ApusRecordFormat", "ApusReplication", "ApusSecurity", "ApusSettings",
             "ApusWireProtocol",
@@ -229,7 +231,8 @@ let sources: [Target] = [
     module(
         "ApusServer", "Broker/Server",
         [
-            "ApusClusterArchive", "ApusConnections", "ApusConsole", "ApusCoordination", "ApusHTTP",
+            "ApusAudit", "ApusClusterArchive", "ApusConnections", "ApusConsole", "ApusCoordination",
+            "ApusHTTP",
             "ApusHealing", "ApusLogEngine", "ApusMetadata", "ApusMetrics", "ApusNetworking",
             "ApusObjectStorage", "ApusPrimitives", "ApusRecordFormat", "ApusReplication",
             "ApusRequests", "ApusS3", "ApusSecurity", "ApusSettings", "ApusStandby",
@@ -347,7 +350,8 @@ let sources: [Target] = [
     module(
         "ApusGateway", "Gateway",
         [
-            "ApusAccessControl", "ApusArguments", "ApusCatalogs", "ApusClient", "ApusConnectData",
+            "ApusAccessControl", "ApusArguments", "ApusAudit", "ApusCatalogs", "ApusClient",
+            "ApusConnectData",
             "ApusConnectSQL", "ApusConnectors", "ApusEvents", "ApusEventsClient", "ApusEventsSQL",
             "ApusHTTP", "ApusJSONText", "ApusNetworking", "ApusPrimitives", "ApusRecordFormat",
             "ApusSQL", "ApusSchemaClient", "ApusSchemaSQL", "ApusSchemas", "ApusSecurity",
@@ -360,7 +364,8 @@ let sources: [Target] = [
     program(
         "apus", "apus",
         [
-            "ApusAdministration", "ApusArguments", "ApusBalancing", "ApusCatalogs", "ApusClient",
+            "ApusAdministration", "ApusArguments", "ApusAudit", "ApusBalancing", "ApusCatalogs",
+            "ApusClient",
             "ApusClusterBackup", "ApusConnectData", "ApusConnectSQL", "ApusConnectors",
             "ApusEventsClient", "ApusEventsSQL", "ApusHTTP", "ApusHealth", "ApusJSONText",
             "ApusKeyPlacement", "ApusLogEngine", "ApusLogInspection", "ApusMetadata",

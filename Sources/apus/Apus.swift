@@ -50,7 +50,7 @@ enum Apus {
             ("cluster", ClusterStatus.self), ("produce", ProduceCommand.self),
             ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
             ("backup", BackupCommand.self), ("restore", RestoreCommand.self),
-            ("prune", PruneCommand.self), ("sql", SQLCommand.self),
+            ("prune", PruneCommand.self), ("sql", SQLCommand.self), ("audit", AuditCommand.self),
         ]
     }
 
@@ -149,6 +149,7 @@ enum Apus {
           user list|set|delete             SCRAM credentials
           acl list|add|remove              access control lists
           quota list|set|unset             client quotas
+          audit                            who changed what, and who was refused
         Files
           backup DIRECTORY                 copies a running cluster, or what is new
           restore DIRECTORY                restores a backup, or single topics

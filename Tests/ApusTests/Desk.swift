@@ -27,22 +27,25 @@ struct Desk {
     }
 
     /// With every `Listener`. Whoever comes over the plain one may do everything.
-    static func secure() throws -> Desk {
+    static func secure(_ settings: [String] = []) throws -> Desk {
         let names = ["PLAINTEXT", "SASL_SSL", "SSL", "SASL_PLAINTEXT"]
         let users =
             "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_bob=\"hush\";"
-        return try Desk([
-            "listeners=" + (names + ["OTHER"]).map { "\($0)://127.0.0.1:0" }.joined(separator: ","),
-            "listener.security.protocol.map=" + names.map { "\($0):\($0)," }.joined() + "OTHER:SSL",
-            "ssl.keystore.location=\(certificates)/server.pem",
-            "ssl.truststore.location=\(certificates)/ca.pem",
-            "listener.name.other.ssl.keystore.location=\(certificates)/elsewhere.pem",
-            "listener.name.ssl.ssl.client.auth=required",
-            "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
-            "listener.name.sasl_ssl.\(users)", "listener.name.sasl_plaintext.\(users)",
-            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-            "super.users=User:ANONYMOUS", "connection.failed.authentication.delay.ms=0",
-        ])
+        return try Desk(
+            [
+                "listeners="
+                    + (names + ["OTHER"]).map { "\($0)://127.0.0.1:0" }.joined(separator: ","),
+                "listener.security.protocol.map=" + names.map { "\($0):\($0)," }.joined()
+                    + "OTHER:SSL",
+                "ssl.keystore.location=\(certificates)/server.pem",
+                "ssl.truststore.location=\(certificates)/ca.pem",
+                "listener.name.other.ssl.keystore.location=\(certificates)/elsewhere.pem",
+                "listener.name.ssl.ssl.client.auth=required",
+                "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
+                "listener.name.sasl_ssl.\(users)", "listener.name.sasl_plaintext.\(users)",
+                "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                "super.users=User:ANONYMOUS", "connection.failed.authentication.delay.ms=0",
+            ] + settings)
     }
 
     /// The path of a new file with a client's settings. Of two values of a setting the later counts.

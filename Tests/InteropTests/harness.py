@@ -46,6 +46,10 @@ def case(name: str, seconds: int = 120, own_process: bool = False, full_only: bo
     return add
 
 
+#: For a case's own nodes. Cases count topics and replicas, and this one would appear at any moment.
+WITHOUT_AUDIT_TOPIC = {"audit.topic.enable": "false"}
+
+
 class Context:
     """What a case is given: the shared broker, sizes, and brokers of its own."""
 
@@ -82,7 +86,7 @@ class Context:
     @contextmanager
     def own_broker(self, overrides=None, advertised=None):
         """A broker for one case. Its files go when the case has passed."""
-        broker = self._new_broker(overrides or {}, advertised)
+        broker = self._new_broker(WITHOUT_AUDIT_TOPIC | (overrides or {}), advertised)
         with broker:
             try:
                 yield broker
@@ -97,12 +101,13 @@ class Context:
     def own_cluster(self, settings=None):
         """Three nodes for one case, each broker and controller. Their files go when the case has passed."""
         self.brokers += 1
+        settings = WITHOUT_AUDIT_TOPIC | (settings or {})
         cluster = Cluster(self.brokerd, self.folder / f"cluster-{self.brokers}", settings)
         try:
             cluster.start()
             # librdkafka keeps the first list of brokers that it gets, and an admin request for a broker
             # that is not in it waits until it times out. A secured listener closes a bare connection.
-            is_open = (settings or {}).get("inter.broker.listener.name", "PLAINTEXT") == "PLAINTEXT"
+            is_open = settings.get("inter.broker.listener.name", "PLAINTEXT") == "PLAINTEXT"
             for node in cluster.nodes if is_open else []:
                 require(f"brokers that {node.name} lists", cluster.SIZE, lambda: count_brokers(node))
             yield cluster

@@ -126,6 +126,7 @@ package final class Console: Sendable {
         guard let isRight else { throw HTTPRefusal.nothingHere }
         guard isRight else {
             world.log(.warn, "a login to the console from \(call.address) failed")
+            settings.loginFailed(revision?.isEmpty == false ? user : nil, call.address)
             throw HTTPRefusal(
                 .forbidden, user == nil ? "Wrong password." : "Wrong user or password.")
         }

@@ -36,6 +36,8 @@ package struct ConsoleSettings: Sendable {
     package var registry: RegistryRelay?
     /// `console.sql.url`.
     package var sql: SQLRelay?
+    /// Gets the user, if that is one with SCRAM credentials, and the client's address.
+    package var loginFailed: @Sendable (String?, String) -> Void = { _, _ in }
 
     package init() {}
 

@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusClient
 internal import ApusHTTP
 internal import ApusNetworking
@@ -44,7 +45,10 @@ final class GatewayServer: Sendable {
         let certificates = try tlsSettings.map { try ReloadingTLS($0, name: "TLS of https") }
         tls = certificates?.context
         let named = settings.usesRemoteRegistry ? try RemoteRegistry(settings) : nil
-        let serving = try Self.serving(settings, kafka, registry, routes, status, named, world)
+        let audit = AuditTrail(
+            node: nil, clock: world.clock, loop: network.loops[0], log: world.log)
+        let serving = try Self.serving(
+            settings, kafka, registry, routes, status, named, audit, world)
 
         var bound: [any Listener] = []
         func endpoints(of part: Arrival.Part, plainOnly: Bool = false) -> [Endpoint] {
@@ -114,7 +118,7 @@ final class GatewayServer: Sendable {
     private static func serving(
         _ settings: GatewaySettings, _ kafka: Kafka, _ registry: Registry?,
         _ routes: RegistryRoutes?,
-        _ status: StatusRoutes, _ named: RemoteRegistry?, _ world: World
+        _ status: StatusRoutes, _ named: RemoteRegistry?, _ audit: AuditTrail, _ world: World
     ) throws -> Serving {
         let schemas: (any RecordSchemas)? = named ?? registry
         let admission = try Admission(settings, beside: kafka, world: world)
@@ -130,7 +134,7 @@ final class GatewayServer: Sendable {
             50302, "All \(settings.maximumStreams) streams of this gateway are in use. Try again.")
         return Serving(
             admission: admission, status: status, registry: registry, registryRoutes: routes,
-            recordRoutes: recordRoutes, meters: meters, clock: world.clock,
+            recordRoutes: recordRoutes, meters: meters, audit: audit, clock: world.clock,
             bodyLimit: settings.maximumBodyBytes,
             bodies: bodies,
             registryParsing: ParsingMemory(
@@ -229,6 +233,7 @@ final class GatewayServer: Sendable {
         await impatience.value
         await watchers.close()
         await serving.admission.close()
+        serving.audit.endPeriod()
     }
 }
 

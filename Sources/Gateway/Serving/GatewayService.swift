@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusClient
 internal import ApusHTTP
 internal import ApusJSONText
@@ -12,6 +13,7 @@ struct Serving: Sendable {
     let registryRoutes: RegistryRoutes?
     let recordRoutes: RecordRoutes
     let meters: ServingMeters
+    let audit: AuditTrail
     let clock: any Clock
     let bodyLimit: Int
     /// The memory of bodies that are too long to be collected before the login.
@@ -69,10 +71,11 @@ struct GatewayService: HTTPService {
         if part == .registry, let routes = serving.registryRoutes, !Self.isForConsole(request),
             let caller = serving.admission.knownCaller(of: request, arrival)
         {
-            return routes.respond(to: request, rights: caller.rights, complete)
+            return routes.respond(
+                to: request, rights: caller.rights, audited(request, caller, complete))
         }
         start(in: serving.requestTasks, complete) {
-            try await route(request, serving.admission.admit(request, arrival), complete)
+            try await route(request, admit(request, arrival), complete)
         }
     }
 
@@ -120,6 +123,20 @@ struct GatewayService: HTTPService {
             certificate: takesCertificate ? connection.peerCertificateName : nil)
     }
 
+    /// The brokers see a failed login too, but not the caller's address.
+    private func admit(_ request: HTTPRequest, _ arrival: Arrival) async throws -> Caller {
+        do {
+            return try await serving.admission.admit(request, arrival)
+        } catch {
+            if request.fields["authorization"] != nil, RegistryError(answering: error).status == 401
+            {
+                serving.audit.gather(
+                    .failedLogin(of: nil, from: arrival.address, at: part.rawValue))
+            }
+            throw error
+        }
+    }
+
     /// - Parameter work: either sees to the response or throws.
     @discardableResult private func start(
         in tasks: TaskSet, _ complete: @escaping Completion,
@@ -138,11 +155,11 @@ struct GatewayService: HTTPService {
         start(in: serving.requestTasks, open.respond) {
             let place = Allowance.Share(of: serving.requests)
             try place.grow(by: 1)
-            let caller = try await serving.admission.admit(open.head, arrival)
+            let caller = try await admit(open.head, arrival)
             let memory = Allowance.Share(of: serving.bodies)
             let request = try await open.collect(
                 limit: serving.bodyLimit, memory: memory, clock: serving.clock)
-            try await route(request, caller, departure: departure) { response in
+            await route(request, caller, departure: departure) { response in
                 withExtendedLifetime((place, memory)) { open.respond(response) }
             }
         }
@@ -150,7 +167,7 @@ struct GatewayService: HTTPService {
 
     private func serve(_ stream: RecordRoutes.Stream, _ open: OpenRequest, _ arrival: Arrival) {
         let task = start(in: serving.streamTasks, open.respond) {
-            let caller = try await serving.admission.admit(open.head, arrival)
+            let caller = try await admit(open.head, arrival)
             let place = Allowance.Share(of: serving.streams)
             defer { withExtendedLifetime(place) {} }
             try place.grow(by: 1)
@@ -161,7 +178,7 @@ struct GatewayService: HTTPService {
 
     private func serve(_ routes: SQLRoutes, _ open: OpenRequest, _ arrival: Arrival) {
         let task = start(in: serving.streamTasks, open.respond) {
-            try await routes.query(open, for: serving.admission.admit(open.head, arrival)) {
+            try await routes.query(open, for: admit(open.head, arrival)) {
                 let memory = Allowance.Share(of: serving.bodies)
                 return (
                     try await open.collect(
@@ -178,8 +195,29 @@ struct GatewayService: HTTPService {
         request.path.utf8.starts(with: "/apus/".utf8)
     }
 
+    /// Writes the request's audit event, if it has one, before the response leaves.
+    private func audited(_ request: HTTPRequest, _ caller: Caller, _ complete: @escaping Completion)
+        -> Completion
+    {
+        guard let call = AuditedCall(request, to: part, of: caller) else { return complete }
+        return { [audit = serving.audit] response in
+            call.record(response, in: audit)
+            complete(response)
+        }
+    }
+
     private func route(
         _ request: HTTPRequest, _ caller: Caller, departure: Departure? = nil,
+        _ complete: @escaping Completion
+    ) async {
+        let complete = audited(request, caller, complete)
+        do { try await dispatch(request, caller, departure, complete) } catch {
+            complete(response(for: error))
+        }
+    }
+
+    private func dispatch(
+        _ request: HTTPRequest, _ caller: Caller, _ departure: Departure?,
         _ complete: @escaping Completion
     ) async throws {
         if let sql {

@@ -34,6 +34,8 @@ package final class TestBroker: Sendable {
         let defaults = [
             "log.dirs=\(directory)/data", "num.network.threads=1",
             "log.acknowledge.after.flush=false",
+            // Tests count topics, and this one would appear at any moment.
+            "audit.topic.enable=false",
             // Records of tests are years old, and a test may take long on a machine that is busy.
             "log.retention.ms=-1",
             "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2",

@@ -1,6 +1,5 @@
 internal import ApusCoordination
 package import ApusMetadata
-internal import ApusNetworking
 internal import ApusPrimitives
 package import ApusWireProtocol
 
@@ -9,7 +8,7 @@ package import ApusWireProtocol
 ///
 /// Handlers know nothing of it. What is not allowed is taken out of the request before they get it, and put into
 /// the answer after them, so that the client hears of each thing what Kafka would tell it.
-protocol GuardedRequest: RequestMessage {
+protocol GuardedRequest: AuditedRequest {
     mutating func restrict(to access: Access) -> Verdict<Response>
 }
 
@@ -28,7 +27,7 @@ package struct AccessGuard: Sendable {
     let policy: AccessPolicy
     /// nil until the rules are loaded: only `super.users` pass then.
     let image: @Sendable () -> MetadataImage?
-    let audit: RateLimitedLog
+    let denials: DenialLog
     /// It passes before the rules are loaded, too.
     var nodePrincipal: Principal?
 
@@ -68,13 +67,13 @@ package struct AccessGuard: Sendable {
         // Lists leave out what may not be seen, which is no refusal.
         @Sendable func report(_ response: Response) {
             guard response.hasDenial(version: head.version) else { return }
-            audit.write(
-                .warn, at: now,
-                "denied: \(head.principal) from \(host) lacks \(denial), for \(head.apiKey)\(advice)"
-            )
+            denials.warn(of: denial, head, from: host, at: now, advice: advice)
+            denials.audit(denial, head, from: host)
         }
         switch verdict {
-        case .allowed, .closed: break
+        case .allowed: break
+        // Closing the connection has its own warning.
+        case .closed: denials.audit(denial, head, from: host)
         case .refused(let response): report(response)
         case .partly(let complete):
             return .partly { response in
@@ -158,11 +157,11 @@ extension Access {
 }
 
 /// What the cluster's own nodes ask each other.
-protocol NodeRequest: ClusterRequest {}
+protocol NodeRequest: ClusterRequest, RoutineRequest {}
 extension NodeRequest { static var wish: AccessOperation { .clusterAction } }
 
 /// Needs leave to read with a group.
-protocol GroupMemberRequest: GuardedRequest where Response: RefusableResponse {
+protocol GroupMemberRequest: GuardedRequest, RoutineRequest where Response: RefusableResponse {
     var groupId: String { get }
 }
 
@@ -176,7 +175,7 @@ extension GroupMemberRequest {
 // MARK: That need no leave
 
 /// Who somebody is and what is served is settled before he may do anything.
-protocol OpenRequest: GuardedRequest {}
+protocol OpenRequest: GuardedRequest, RoutineRequest {}
 extension OpenRequest { func restrict(to _: Access) -> Verdict<Response> { .allowed } }
 
 extension ApiVersionsRequest: OpenRequest {}

@@ -95,9 +95,13 @@ struct EnvelopeHandler: RequestHandler {
             case .closed: call.refuse(.clusterAuthorizationFailed)
             case nil, .allowed, .partly:
                 let origin = RequestOrigin(version: version, client: client, forwarding: forwarding)
+                // A broker of Apus has its own audit event. Kafka's brokers send no `Forwarding`.
+                let audit = forwarding == nil ? call.rules.audit : nil
+                let record = audit?.recorder(of: request, head, from: client.address)
                 func decide(_ reply: @escaping RecentResponses.Reply) {
                     serve(request, origin) { response in
                         guard var response else { return reply(.error(.notController)) }
+                        record?(response)
                         if case .partly(let complete) = verdict { complete(&response) }
                         reply(call.envelope(around: response, to: header))
                     }

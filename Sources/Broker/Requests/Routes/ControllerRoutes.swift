@@ -9,7 +9,8 @@ internal import ApusWireProtocol
 package enum ControllerRoutes {
     package static func router(
         quorum: QuorumDriver, feed: MetadataFeed, controller: ControllerDriver, clusterID: String,
-        configuration: BrokerConfiguration, access: AccessGuard?, log: any LogSink
+        configuration: BrokerConfiguration, access: AccessGuard?, audit: RequestAudit?,
+        log: any LogSink
     ) -> RequestRouter {
         let founders = quorum.log.founders
         func quorumRoute<Request: QuorumMessage>(_: Request.Type) -> Route {
@@ -59,7 +60,9 @@ package enum ControllerRoutes {
         ]
         let rules = Route.ofAccessRules(controller, isGuarded: access != nil) { feed.image }
         let settings = Route.ofSettings(of: configuration, controller, log) { feed.image }
-        return router(routes + rules + settings, image: { feed.image }, access: access, log: log)
+        return router(
+            routes + rules + settings, image: { feed.image }, access: access, audit: audit, log: log
+        )
     }
 
     /// For a controller that has no cluster yet.
@@ -74,7 +77,7 @@ package enum ControllerRoutes {
     /// Serves the routes, and what comes before any request: versions and logins.
     static func router(
         _ routes: [Route], image: @escaping @Sendable () -> MetadataImage, access: AccessGuard?,
-        log: any LogSink
+        audit: RequestAudit? = nil, log: any LogSink
     ) -> RequestRouter {
         let routes =
             routes + [
@@ -85,6 +88,6 @@ package enum ControllerRoutes {
         let versions = Route(ApiVersionsHandler(image: image, announced: announced))
         return RequestRouter(
             routes + [versions], announced: announced, log: log,
-            rules: AnswerRules(access: access, peerLog: RateLimitedLog(log)))
+            rules: AnswerRules(access: access, audit: audit, peerLog: RateLimitedLog(log)))
     }
 }

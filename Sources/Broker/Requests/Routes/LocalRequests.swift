@@ -52,8 +52,8 @@ package final class LocalRequests: Sendable {
         relay(request, head, from: address, to: broker) { answer($0 as? Request.Response) }
     }
 
-    private func relay(
-        _ request: some GuardedRequest, _ head: RequestHead, from address: String,
+    private func relay<Request: GuardedRequest>(
+        _ request: Request, _ head: RequestHead, from address: String,
         to broker: BrokerID, _ answer: @escaping @Sendable ((any ResponseMessage)?) -> Void
     ) {
         var request = request
@@ -62,10 +62,13 @@ package final class LocalRequests: Sendable {
         }
         if case .refused(let response) = verdict { return answer(response) }
         if case .closed = verdict { return answer(nil) }
+        // The other broker knows only this node's name.
+        let record = router.rules.audit?.recorder(of: request, head, from: address)
         peers.loop.execute { [peers, request] in
             guard let link = peers.link(to: broker) else { return answer(nil) }
             link.call(request, within: Self.patience, in: head.version...head.version) { result in
                 guard case .success(var response) = result else { return answer(nil) }
+                record?(response)
                 if case .partly(let complete) = verdict { complete(&response) }
                 answer(response)
             }

@@ -39,13 +39,15 @@ package final class AnswerRules: Sendable {
     /// nil: no writer is turned away.
     private let view: CurrentView?
     let peerLog: RateLimitedLog
+    /// nil: requests leave no audit events.
+    let audit: RequestAudit?
 
     package init(
         maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
         maximumElements: Int = elementLimit,
         background: (any BackgroundWork)? = nil, access: AccessGuard? = nil,
         throttles: Throttles? = nil, abandoned: AbandonedRequests? = nil, view: CurrentView? = nil,
-        peerLog: RateLimitedLog
+        audit: RequestAudit? = nil, peerLog: RateLimitedLog
     ) {
         self.maximumBytes = maximumBytes
         self.maximumMemory = maximumMemory
@@ -57,6 +59,7 @@ package final class AnswerRules: Sendable {
         self.throttles = throttles
         self.abandoned = abandoned
         self.view = view
+        self.audit = audit
         self.peerLog = peerLog
     }
 
@@ -64,7 +67,7 @@ package final class AnswerRules: Sendable {
         AnswerRules(
             maximumBytes: maximumBytes, maximumMemory: maximumMemory,
             maximumElements: maximumElements, background: background, access: access,
-            throttles: throttles, abandoned: abandoned, view: view, peerLog: peerLog)
+            throttles: throttles, abandoned: abandoned, view: view, audit: audit, peerLog: peerLog)
     }
 
     /// Whether the broker has fenced itself, and another one may lead a partition of the topic.

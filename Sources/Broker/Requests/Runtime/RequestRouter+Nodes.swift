@@ -15,9 +15,11 @@ extension RequestRouter {
     /// Whether a request has a client id such as `apus-replica-1`, or Kafka's `broker-1-fetcher-0`.
     static func hasClientIDOfNode(_ frame: Bytes) -> Bool {
         var reader = ByteReader(frame, elements: 100)
-        guard let id = (try? RequestHeader(from: &reader))?.clientId,
-            id.utf8.count <= ConnectionMemo.longestName
-        else { return false }
+        return isOfNode(clientID: (try? RequestHeader(from: &reader))?.clientId)
+    }
+
+    static func isOfNode(clientID: String?) -> Bool {
+        guard let id = clientID, id.utf8.count <= ConnectionMemo.longestName else { return false }
         let words = id.split(separator: "-")
         guard words.count > 2 else { return nodeClientIDs.contains(id) }
         return words[0] == "apus" && Int32(words[words.count - 1]) != nil

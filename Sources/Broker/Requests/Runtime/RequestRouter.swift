@@ -119,6 +119,7 @@ final class Route: Sendable {
                 case .closed(let reason): return call.answerNothing(andClose: reason)
                 }
             }
+            if Handler.Request.isAdministrative { rules.audit?.watch(request, &call) }
             handler.handle(request, call)
             call.claim?.watch(call.slot)
         }
@@ -166,7 +167,7 @@ package final class RequestRouter: ConnectionHandler, Sendable {
         self.connectionClosed = connectionClosed
     }
 
-    /// A router with the same handlers to which ACLs and quotas do not apply.
+    /// A router with the same handlers to which ACLs and quotas do not apply, and that leaves no audit events.
     package func unrestricted() -> RequestRouter {
         let rules = AnswerRules(
             maximumMemory: rules.maximumMemory, maximumElements: rules.maximumElements,

@@ -15,7 +15,8 @@ package final class RootLogger: LogSink {
         ("TRACE", .debug),
     ]
 
-    private let sink: any LogSink
+    /// Takes lines whatever the level is.
+    let sink: any LogSink
     /// An index of `levels`.
     private let position: Atomic<Int>
 

@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusMetadata
 package import ApusNetworking
 internal import ApusPrimitives
@@ -47,6 +48,7 @@ final class ClientSession: ConnectionHandler {
     private var questions = 0
     private var hasSpoken = false
     private var hasClientIDOfNode = false
+    private let namedUser = Login.NamedUser()
     private var lastLogin: MonotonicTime?
     /// The offset of the metadata in which the user was last found.
     private var userChecked = Offset.none
@@ -172,7 +174,7 @@ final class ClientSession: ConnectionHandler {
             call.answer(response)
             return refuse(connection, "it chose a mechanism in the middle of a login")
         }
-        guard let login = Login(request.mechanism, rules, users: users) else {
+        guard let login = Login(request.mechanism, rules, users: users, named: namedUser) else {
             response.errorCode = ErrorCode.unsupportedSaslMechanism.rawValue
             call.answer(response)
             return refuse(
@@ -276,6 +278,12 @@ final class ClientSession: ConnectionHandler {
         let loop = connection.loop
         router.rules.peerLog.write(
             .warn, at: loop.now, "login of \(connection.peer) refused: \(reason)")
+        let principal =
+            namedUser.name.withLock { $0 }.map { Principal(user: $0) } ?? identity?.principal
+        router.rules.audit?.trail.gather(
+            .failedLogin(
+                of: principal?.description, from: connection.peerAddress,
+                at: connection.listenerName))
         if delay <= 0 {
             reply()
             return connection.finish("its login was refused")

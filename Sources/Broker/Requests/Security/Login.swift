@@ -7,7 +7,7 @@ package import ApusWireProtocol
 
 /// One login by one of SASL's mechanisms.
 enum Login: Sendable {
-    case plain(LoginModule?)
+    case plain(LoginModule?, NamedUser?)
     case scram(ScramServer)
     case bearer(BearerServer, TokenIssuer)
 
@@ -17,10 +17,15 @@ enum Login: Sendable {
         case success(user: String, Bytes, lifetime: Int64? = nil)
     }
 
-    init?(_ mechanism: String, _ rules: LoginRules, users: CurrentView?) {
+    /// Gets the name that a client gives, if that user exists.
+    final class NamedUser: Sendable {
+        let name = Guarded<String?>(nil)
+    }
+
+    init?(_ mechanism: String, _ rules: LoginRules, users: CurrentView?, named: NamedUser? = nil) {
         guard rules.mechanisms.contains(mechanism) else { return nil }
         if mechanism == "PLAIN" {
-            self = .plain(rules.users)
+            self = .plain(rules.users, named)
         } else if let scram = ScramMechanism(name: mechanism), let users {
             let sample = users.now.image.firstScramCredential(mechanism: scram.rawValue).map {
                 ScramCredential($0)
@@ -31,9 +36,12 @@ enum Login: Sendable {
                     scram, nonce: ScramMechanism.nonce(from: rules.world.random),
                     pepper: users.now.image.pepper, sample: sample
                 ) { user in
-                    users.now.image.scramCredential(of: user, mechanism: scram.rawValue).map {
-                        ScramCredential($0)
-                    }
+                    guard
+                        let record = users.now.image.scramCredential(
+                            of: user, mechanism: scram.rawValue)
+                    else { return nil }
+                    named?.name.withLock { $0 = user }
+                    return ScramCredential(record)
                 })
         } else if let scram = ScramMechanism(name: mechanism), let node = rules.nodeUser {
             self = .scram(node.server(scram, rules.world.random))
@@ -52,12 +60,14 @@ enum Login: Sendable {
                 "a message has more than \(limit) bytes, or a long run of combining marks")
         }
         switch self {
-        case .plain(let users):
+        case .plain(let users, let named):
             let login = try PlainLogin(reading: message.array)
             // A user who does not exist takes as long as one who does.
             let known = users?.password(of: login.user)
             let isRight = (known ?? Secret("\0")).matches(login.password)
             guard isRight, known != nil else {
+                let user = known == nil ? nil : login.user
+                named?.name.withLock { $0 = user }
                 throw LoginRefused("'\(login.user)' is unknown, or the password is wrong")
             }
             return .success(user: login.user, .empty)

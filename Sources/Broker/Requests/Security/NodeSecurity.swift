@@ -1,3 +1,4 @@
+package import ApusAudit
 package import ApusConnections
 package import ApusCoordination
 package import ApusMetadata
@@ -16,6 +17,8 @@ package final class NodeSecurity: Sendable {
     private let world: World
     private let peerLog: RateLimitedLog
     package let certificates: Certificates
+    /// nil with `audit.enable=false`.
+    package let auditTrail: AuditTrail?
     /// Connections that have not shown yet who they are: a flood of clients must not push out nodes.
     private let strangers: (ofBroker: NewestConnections, ofController: NewestConnections)
     /// By the names of the listeners that do not speak plain text.
@@ -33,6 +36,14 @@ package final class NodeSecurity: Sendable {
         self.configuration = configuration
         self.world = world
         peerLog = RateLimitedLog(world.log)
+        // A client can change the log's level, which must not hide what it does next.
+        let auditLog = (world.log as? RootLogger)?.sink ?? world.log
+        auditTrail =
+            configuration.audits
+            ? AuditTrail(
+                node: configuration.nodeID.rawValue, clock: world.clock, loop: network.loops[0],
+                log: auditLog)
+            : nil
         strangers = (.init(limit: memory?.strangers ?? 4096), .init(limit: 256))
         let (values, addresses) = (configuration.layers.values, configuration.addresses)
         let own = (addresses.listeners + addresses.controllerListeners).map(\.name)
@@ -141,8 +152,17 @@ package final class NodeSecurity: Sendable {
     package func accessGuard(_ image: @escaping @Sendable () -> MetadataImage?) -> AccessGuard? {
         configuration.accessPolicy.map {
             AccessGuard(
-                policy: $0, image: image, audit: RateLimitedLog(world.log),
+                policy: $0, image: image, denials: DenialLog(world.log, trail: auditTrail),
                 nodePrincipal: principalOfBrokers)
+        }
+    }
+
+    /// For the listeners of this node's broker, or of its controller. nil with `audit.enable=false`.
+    package func requestAudit(
+        isOfController: Bool, _ image: @escaping @Sendable () -> MetadataImage
+    ) -> RequestAudit? {
+        auditTrail.map {
+            RequestAudit($0, isOfController: isOfController, clock: world.clock, image: image)
         }
     }
 

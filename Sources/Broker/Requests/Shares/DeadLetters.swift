@@ -25,11 +25,6 @@ struct DeadLetters: Sendable {
     typealias Done = @Sendable (Refusal?) -> Void
     typealias Progress = @Sendable (_ letterCount: Int) -> Void
 
-    /// How long another broker may wait for its replicas, in milliseconds.
-    private static let timeout: Int32 = 10_000
-    /// Those that name topics and take current batches.
-    private static let versions: ClosedRange<Int16> = 3...12
-
     private let view: CurrentView
     private let peers: PeerDirectory
     private let creation: TopicCreation
@@ -124,42 +119,17 @@ struct DeadLetters: Sendable {
 
     /// On a background thread.
     private func produce(_ batch: Bytes, to target: TopicPartition, _ done: @escaping Done) {
-        let request = ProduceRequest.with { request in
-            (request.acks, request.timeoutMs) = (-1, Self.timeout)
-            request.transactionalId = nil
-            request.topicData = [target].messages { topic, target in
-                topic.name = target.topic
-                topic.partitionData = [
-                    .with { ($0.index, $0.records) = (target.partition.rawValue, .bytes(batch)) }
-                ]
-            }
-        }
+        let request = ProduceRequest(own: batch, to: target, acks: -1)
         let now = view.now
         let leader = now.image.partition(target)?.leader ?? .none
         if leader == now.settings.nodeID { return append(request, in: now, done) }
-        peers.loop.execute {
-            guard let link = peers.link(toLeader: leader) else {
-                return done(Refusal(.leaderNotAvailable, "\(target) has no leader"))
-            }
-            link.call(request, within: 2 * Int64(Self.timeout), in: Self.versions) { result in
-                switch result {
-                case .failure(let failure):
-                    done(Refusal(.networkException, "broker \(leader): \(failure)"))
-                case .success(let response):
-                    let part = response.responses.first?.partitionResponses.first
-                    let code =
-                        part.flatMap { ErrorCode(rawValue: $0.errorCode) } ?? .unknownServerError
-                    let reason = "\(target): \(part?.errorMessage ?? "\(code)")"
-                    done(code == .noError ? nil : Refusal(code, reason))
-                }
-            }
-        }
+        peers.produce(request, to: target, at: leader, done)
     }
 
     /// Takes the path of any produce request, so that the topic's settings apply.
     private func append(_ request: ProduceRequest, in cluster: ClusterView, _ done: @escaping Done)
     {
-        let flat = FlatProduceRequest(request, version: Self.versions.upperBound)
+        let flat = FlatProduceRequest(request, version: ProduceRequest.ownVersions.upperBound)
         var memo = ConnectionMemo()
         var append = ProduceAppend(flat, correlationID: 0, cluster: cluster, &memo)
         var budget = ValidationBudget(

@@ -1,3 +1,5 @@
+internal import ApusAudit
+internal import ApusConnections
 internal import ApusCoordination
 internal import ApusLogEngine
 package import ApusMetadata
@@ -43,6 +45,8 @@ package final class Broker: Sendable {
     private let bucket: OpenBucket?
     private let keeper: BrokerKeeper?
     private let standby: BrokerStandby
+    /// nil with `audit.topic.enable=false`.
+    private let auditWriter: AuditTopicWriter?
     /// Set at the end of the start, for `stop`.
     private let zooKeeper = Guarded<ZooKeeperNode?>(nil)
     /// One for all loops, or one for each.
@@ -178,6 +182,7 @@ package final class Broker: Sendable {
             storage: storage, view: partitions.view, publication: publication,
             listDirectory: member.quorum.log.directory)
         keeper = BrokerKeeper(partitions, coordinators, member.channel, peers, world)
+        auditWriter = Self.auditWriter(member.security, coordinators, partitions.view, peers, world)
         let contentLimit = min(configuration.maxRequestBytes, memory?.opened ?? .max)
         Self.widenLanes(of: world, loops: network.loops.count, contentLimit: contentLimit, memory)
         routers = BrokerRoutes.routers(
@@ -211,14 +216,7 @@ package final class Broker: Sendable {
                 ? configuration.highWatermarkCheckpointMilliseconds : nil)
         compaction.start(beside: moves)
         damage.start()
-        heartbeats =
-            configuration.canHavePeers
-            ? Heartbeats(
-                node: configuration.nodeID, epoch: epoch,
-                interval: configuration.quorum.heartbeatMilliseconds, member: member,
-                offline: { [storage] in storage.offlineDirectoryIDs },
-                cordoned: Self.cordonedDirectories(of: storage, partitions.view), log: world.log)
-            : nil
+        heartbeats = Self.heartbeats(configuration, epoch, member, storage, partitions.view)
         heartbeats?.start()
         watches = heartbeats.map {
             ClusterWatches(storage, member, $0, partitions, network, epoch: epoch)
@@ -239,6 +237,8 @@ package final class Broker: Sendable {
     package func stop() -> Bool {
         if let heartbeats, let watches { handOver(heartbeats, watches) }
         zooKeeper.withLock { $0.take() }?.stop()
+        member.security.auditTrail?.endPeriod()
+        if let auditWriter { _ = network.wait { auditWriter.stop($0) } }
         metrics?.stop()
         keeper?.stop()
         _ = network.wait { standby.stop($0) }
@@ -288,6 +288,19 @@ extension Broker {
         member.feed.follow { _, image in
             if image.broker(node)?.incarnationID == incarnation { listen.run() }
         }
+    }
+
+    /// nil where there can be no other controller.
+    private static func heartbeats(
+        _ configuration: BrokerConfiguration, _ epoch: BrokerEpoch, _ member: MetadataMember,
+        _ storage: Storage, _ view: CurrentView
+    ) -> Heartbeats? {
+        guard configuration.canHavePeers else { return nil }
+        return Heartbeats(
+            node: configuration.nodeID, epoch: epoch,
+            interval: configuration.quorum.heartbeatMilliseconds, member: member,
+            offline: { storage.offlineDirectoryIDs },
+            cordoned: cordonedDirectories(of: storage, view), log: storage.world.log)
     }
 
     /// Tells the ids of the log directories that are cordoned and online.
@@ -342,7 +355,18 @@ extension Broker {
             background: world.background, access: security.accessGuard { view.now.image },
             throttles: throttles,
             abandoned: memory.map { AbandonedRequests(limit: $0.abandoned, loan: $0.loan) },
-            view: view, peerLog: RateLimitedLog(world.log))
+            view: view, audit: security.requestAudit(isOfController: false) { view.now.image },
+            peerLog: RateLimitedLog(world.log))
+    }
+
+    private static func auditWriter(
+        _ security: NodeSecurity, _ coordinators: Coordinators, _ view: CurrentView,
+        _ peers: PeerNetwork, _ world: World
+    ) -> AuditTopicWriter? {
+        guard let trail = security.auditTrail, view.now.settings.writesAuditTopic else {
+            return nil
+        }
+        return AuditTopicWriter(trail, coordinators, view: view, network: peers, world: world)
     }
 
     /// Recompression and syncs get a thread for each event loop. Those that recompress take no more memory together than

@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusConsole
 internal import ApusHTTP
 internal import ApusMetadata
@@ -38,6 +39,11 @@ final class BrokerConsole: ConsoleBackend {
         settings.password = configuration.layers.value("console.password").map { Secret($0) }
         settings.needsUserLogin = router.rules.access != nil
         settings.allowedHosts = [address.host] + configuration.advertisedListeners.map(\.host)
+        settings.loginFailed = { [trail = security.auditTrail] user, client in
+            trail?.gather(
+                .failedLogin(
+                    of: user.map { "\(Principal(user: $0))" }, from: client, at: address.name))
+        }
         do { settings.registry = try registry(configuration, network, world) } catch {
             world.log(
                 .warn, "the console decodes no records: \(error). Check console.schema.registry.*")

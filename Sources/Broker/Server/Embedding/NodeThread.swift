@@ -129,8 +129,10 @@ final class NodeThread: Sendable {
         _ settings: [String: String], _ log: MessageLog
     ) throws(NodeError) -> BrokerConfiguration {
         do throws(ConfigurationProblems) {
+            // The program's topics and disk are its own, so it gets another topic only if it asks.
+            let given = settings.merging(["audit.topic.enable": "false"]) { own, _ in own }
             let (configuration, warnings) = try ConfigurationLoader.load(
-                settings, hostName: PosixProcess.hostName() ?? "localhost")
+                given, hostName: PosixProcess.hostName() ?? "localhost")
             for warning in warnings { log(.warn, warning) }
             return configuration
         } catch {

@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusCoordination
 internal import ApusMetrics
 package import ApusNetworking
@@ -61,6 +62,7 @@ package final class ControllerNode: RunningNode {
     }
 
     package func stop() -> Bool {
+        member.security.auditTrail?.endPeriod()
         metrics?.stop()
         network.shutdown(drainMilliseconds: 0)
         member.stop()

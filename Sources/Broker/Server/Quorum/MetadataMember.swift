@@ -140,7 +140,8 @@ final class MetadataMember: Sendable {
         }
         let router = ControllerRoutes.router(
             quorum: quorum, feed: feed, controller: controller, clusterID: quorum.log.clusterID,
-            configuration: configuration, access: access, log: log)
+            configuration: configuration, access: access,
+            audit: security.requestAudit(isOfController: true) { [feed] in feed.image }, log: log)
         for listener in listeners {
             listener.accept { [security] in security.handler(of: $0, router) }
         }

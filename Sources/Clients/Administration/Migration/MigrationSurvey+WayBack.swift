@@ -9,7 +9,7 @@ extension MigrationSurvey {
     /// What stands in the way of Kafka 4.3, or of 4.4 if the cluster's `metadata.version` needs it.
     package var findingsForKafka: [MigrationFinding] {
         levelFindings + aclFindings + lostSettingFindings + fileFindings + internalTopicFindings
-            + syncFindings + gapFindings + restartFindings
+            + syncFindings + auditFindings + gapFindings + restartFindings
     }
 
     private var version: MetadataVersion {
@@ -151,6 +151,18 @@ extension MigrationSurvey {
                 "Kafka does not sync records before it acknowledges them, so a power cut of all replicas can lose acknowledged ones",
                 "Keep the replicas on separate power, or set log.flush.interval.messages=1 for Kafka, which is slow."
             )
+        ]
+    }
+
+    private var auditFindings: [MigrationFinding] {
+        guard (topics.map(\.name) + hiddenTopics).contains(where: TopicName.isAudit) else {
+            return []
+        }
+        return [
+            .note(
+                .cluster,
+                "Kafka writes no audit events, and \(TopicName.audit) is an ordinary topic to it",
+                "An ACL for all topics then opens it. Delete it, or add an ACL that denies it.")
         ]
     }
 

@@ -40,6 +40,8 @@ struct NodeSettings {
                 "node.id=\(id)",
                 "controller.listener.names=CONTROLLER", "controller.quorum.voters=\(voters)",
                 "auto.create.topics.enable=false", "log.retention.ms=-1",
+                // The checks know every topic that a run creates.
+                "audit.topic.enable=false",
             ] + roles + overrides
         (self.id, self.host) = (id, host)
         words = settings.filter { String($0.prefix { $0 != "=" }) != omitted }.flatMap {

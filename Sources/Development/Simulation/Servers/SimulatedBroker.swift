@@ -84,6 +84,8 @@ package final class SimulatedBroker {
             "auto.create.topics.enable=false", "log.retention.ms=-1",
             "log.segment.delete.delay.ms=1000", "offsets.topic.num.partitions=3",
             "group.initial.rebalance.delay.ms=300",
+            // The checks know every topic that a run creates.
+            "audit.topic.enable=false",
             // Whatever may happen to the metadata log and its snapshots happens in each run.
             "metadata.log.max.record.bytes.between.snapshots=1500",
             "metadata.max.retention.bytes=4000", "internal.metadata.log.segment.bytes=3000",

@@ -23,6 +23,9 @@ final class BrokerFixture {
     /// The fixtures' nodes have this setting, unless a test of durability overrides it.
     static let unsynced = "log.acknowledge.after.flush=false"
 
+    /// They also have this one, because tests count topics and metadata records.
+    static let withoutAuditTopic = "audit.topic.enable=false"
+
     /// - Parameters:
     ///   - files: what the broker takes for the machine's files.
     ///   - background: what it takes for the machine's background threads; nil for those.
@@ -52,7 +55,10 @@ final class BrokerFixture {
         wrap: (any Network) -> any Network = { $0 }
     ) throws -> Broker {
         let arguments =
-            ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data", unsynced]
+            [
+                "listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data", unsynced,
+                withoutAuditTopic,
+            ]
             + overrides
         let command = DaemonCommandLine(.brokerd, files: PosixFileSystem(), hostName: "localhost")
         let parsed = command.parse(arguments.flatMap { ["--override", $0] })

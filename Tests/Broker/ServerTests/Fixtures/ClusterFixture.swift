@@ -113,6 +113,7 @@ final class ClusterFixture {
                 "offsets.topic.num.partitions=4", "group.initial.rebalance.delay.ms=0",
                 // Setting it keeps leaders in place when a busy machine stalls a node.
                 "broker.session.timeout.ms=9000", BrokerFixture.unsynced,
+                BrokerFixture.withoutAuditTopic,
             ] + settings + ownSettings[number, default: []]
         return all.flatMap { setting in
             let parts = setting.split(separator: "#", omittingEmptySubsequences: false)
