@@ -426,6 +426,7 @@ SCENARIOS = {
     more.an_unusable_dead_letter_topic_is_shown: ([1], {}),
     more.controllers_and_reassignments_are_shown: ([3], {}),
     more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
+    more.audit_events_need_a_right_and_stay_text: ([3], {**CLOSED, "audit.topic.enable": "true"}),
     more.lost_coordinators_are_named: ([3], {}),
 }
 #: What --short runs, and with how many brokers.

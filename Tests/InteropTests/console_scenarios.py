@@ -15,7 +15,7 @@ import wire
 from cases.security import allow
 from clients import share
 from confluent_kafka import Producer, ShareConsumer
-from confluent_kafka.admin import AclOperation, ResourceType
+from confluent_kafka.admin import AclOperation, AdminClient, ResourceType
 from definitions import API
 from harness import require
 from kafka import KafkaAdminClient
@@ -305,6 +305,39 @@ def acls_are_listed_for_those_who_may_describe_the_cluster(stage, page):
     page.choose("ACLs")
     page.sees("User:alice\tallow\tDescribe\tCluster", "User:bob\tallow\tRead\tTopic orders")
     stage.look("acls")
+
+
+def audit_events_need_a_right_and_stay_text(stage: Any, page: Any) -> None:
+    markup = "<img src=x onerror=alert(1)>"
+    group = f"</div><script>alert(2)</script>\u202e{'g' * 400}"
+    hostile = AdminClient({**stage.client, "client.id": markup})
+    allow(hostile, markup, AclOperation.READ, ResourceType.GROUP, group)
+    for number in range(60):
+        allow(stage.admin, "bob", AclOperation.READ, ResourceType.TOPIC, f"topic-{number}")
+    allow(stage.admin, "alice", AclOperation.ALL, ResourceType.TOPIC, "*")
+    page.sees("User")
+    page.type("alice", "Tab", "her", "Enter")
+    page.sees("Wrong user or password")
+    page.type("s", "Enter")
+    page.sees("2 of 2 topics")
+    page.open(f"{stage.url}#partitions?topic=payments")
+    page.choose("Delete topic")
+    page.type("payments", "Enter")
+    page.sees("1 of 1 topic")
+    page.open(f"{stage.url}#audit")
+    page.sees("TOPIC_AUTHORIZATION_FAILED")
+
+    allow(stage.admin, "alice", AclOperation.DESCRIBE, ResourceType.BROKER, "kafka-cluster")
+    page.type("t")
+    page.sees("__apus_audit")
+    page.open(f"{stage.url}#audit")
+    page.sees("50 events", "log-in listener", "User:alice\t127.0.0.1\tapus-console\tDeleteTopics")
+    page.choose("Older")
+    page.sees("that is all", f"\t{markup}\t", f"User:{markup} from *", group.replace("\u202e", "\\u{202e}"))
+    assert page.value("document.querySelectorAll('main img, main script').length") == 0
+    stage.look("audit")
+    page.type("/", "payments $.principal=User:alice", "Enter")
+    page.sees("1 event ", "delete topic payments")
 
 
 def lost_coordinators_are_named(stage, page):

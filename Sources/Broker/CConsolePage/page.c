@@ -38,6 +38,7 @@ TEXT(apus_console_script,
      PART("topics.js")
      PART("groups.js")
      PART("nodes.js")
+     PART("audit.js")
      PART("actions.js")
      PART("differences.js")
      PART("schemas.js")
@@ -70,6 +71,7 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/topics.js") && \
     __has_include("../Console/Page/groups.js") && \
     __has_include("../Console/Page/nodes.js") && \
+    __has_include("../Console/Page/audit.js") && \
     __has_include("../Console/Page/actions.js") && \
     __has_include("../Console/Page/differences.js") && \
     __has_include("../Console/Page/schemas.js") && \

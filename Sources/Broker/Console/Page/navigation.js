@@ -28,6 +28,7 @@ const views = new Map(
     reassignments: reassignmentsView,
     transactions: transactionsView,
     acls: aclsView,
+    audit: auditView,
     settings: settingsView,
   }),
 );

@@ -1,6 +1,6 @@
 // The cluster as a whole: its health, brokers, controllers, reassignments, transactions and ACLs.
 
-const clusterViews = ['brokers', 'controllers', 'reassignments', 'transactions', 'acls'];
+const clusterViews = ['brokers', 'controllers', 'reassignments', 'transactions', 'acls', 'audit'];
 /** @param {string} current */
 const clusterHeading = current => [heading('Cluster'), tabs(clusterViews, current)];
 

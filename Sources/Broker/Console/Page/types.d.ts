@@ -218,3 +218,31 @@ interface Finding {
   sentence: string;
   topics: string[];
 }
+
+/** One thing that a request has changed. What does not apply is missing. */
+interface AuditChange {
+  action: string;
+  type: string;
+  name?: string;
+  topic?: string;
+  partition?: number;
+  key?: string;
+  from?: string;
+  to?: string;
+  error?: string;
+}
+
+/** A record of the audit topic. */
+interface AuditEvent {
+  time: string;
+  node: number;
+  sequence: number;
+  principal: string | null;
+  address: string | null;
+  clientId: string | null;
+  request: string | null;
+  outcome: string;
+  count: number;
+  changes: AuditChange[];
+  omitted?: number;
+}
