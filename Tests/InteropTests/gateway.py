@@ -45,12 +45,12 @@ def beside(brokerd: str) -> str:
     return str(Path(brokerd).with_name("gatewayd"))
 
 
-def call(address: str, method: str, path: str, body: Any = None) -> tuple[int, Any]:
+def call(address: str, method: str, path: str, body: Any = None, kind: str = JSON) -> tuple[int, Any]:
     """The status and the JSON of the response. The status is 0 if none came."""
     connection = http.client.HTTPConnection(address, timeout=60)
     try:
         text = None if body is None else json.dumps(body)
-        connection.request(method, path, text, {"Content-Type": JSON} if text else {})
+        connection.request(method, path, text, {"Content-Type": kind} if text else {})
         response = connection.getresponse()
         return response.status, json.loads(response.read() or "null")
     except (OSError, http.client.HTTPException) as error:

@@ -13,6 +13,7 @@ MODULES = (
     "refusals",
     "metrics",
     "security",
+    "audit",
     "tokens",
     "certificates",
     "quotas",

@@ -39,6 +39,7 @@ PAGES = {
     ),
     "docs/operating/share-groups.md": BROKER,
     "docs/operating/security.md": "",
+    "docs/operating/audit.md": BROKER,
     "docs/operating/monitoring.md": "",
     "docs/reference/command-line.md": BROKER,
     "docs/library/sql.md": BROKER,
