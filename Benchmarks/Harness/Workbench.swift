@@ -89,8 +89,10 @@ struct Workbench: Sendable {
         do throws(FileError) { try PosixFileSystem().createDirectory(directory) } catch {
             throw BenchmarkFailed("\(error)")
         }
+        // The audit topic is created in the background, so a tool would count that in some runs only.
+        let steady = tool.isEmpty ? [] : ["audit.topic.enable=false"]
         let settings =
-            ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + overrides
+            ["listeners=PLAINTEXT://127.0.0.1:0", "log.dirs=\(directory)/data"] + steady + overrides
         let command = tool + broker(settings)
         return try ChildProcess(
             command[0], Array(command.dropFirst()),

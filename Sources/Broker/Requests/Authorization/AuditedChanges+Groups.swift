@@ -11,8 +11,10 @@ extension OffsetCommitRequest {
     /// A failed attempt does not hide the next one.
     func activity(_ response: OffsetCommitResponse) -> String? {
         let hasFailed = response.topics.contains { $0.partitions.contains { $0.errorCode != 0 } }
-        return "\(hasFailed) \(groupId)"
+        return hasFailed ? "\0\(groupId)" : groupId
     }
+
+    var continuedActivity: String? { groupId }
 
     func list(
         into changes: inout AuditChanges, _ response: OffsetCommitResponse,

@@ -17,11 +17,14 @@ protocol AuditedRequest: RequestMessage {
     func list(into changes: inout AuditChanges, _ response: Response, before image: MetadataImage)
     /// Names an activity that a client keeps up, such as polling. Only its first request on a connection leaves an event.
     func activity(_ response: Response) -> String?
+    /// The activity that this request continues whatever its response is, if that is under way. Asking costs no allocation.
+    var continuedActivity: String? { get }
 }
 
 extension AuditedRequest {
     static var isSentBetweenBrokers: Bool { false }
     func activity(_: Response) -> String? { nil }
+    var continuedActivity: String? { nil }
 }
 
 /// Changes the cluster for an operator.

@@ -47,6 +47,12 @@ package final class RequestAudit: Sendable {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func watch<Request: AuditedRequest>(_ request: Request, _ call: inout Call<Request.Response>) {
         guard request.isChange else { return }
+        if let name = request.continuedActivity,
+            continues(
+                Activity(connection: call.connection.id, api: call.head.apiKey, name: name.exact))
+        {
+            return
+        }
         let (head, address) = (call.head, call.connection.peerAddress)
         if isOfController || Request.isSentBetweenBrokers,
             RequestRouter.isOfNode(clientID: head.clientID),
@@ -75,7 +81,7 @@ package final class RequestAudit: Sendable {
         let before = image()
         return { [self] response in
             if let connection, let name = request.activity(response), name.utf8.count <= 512,
-                continues(Activity(connection: connection, api: head.apiKey, name: name.exact))
+                !begins(Activity(connection: connection, api: head.apiKey, name: name.exact))
             {
                 return
             }
@@ -86,21 +92,31 @@ package final class RequestAudit: Sendable {
         }
     }
 
+    /// Returns whether the activity is under way, and then prolongs it.
     private func continues(_ activity: Activity) -> Bool {
         let now = clock.monotonic()
-        func isRecent(_ time: MonotonicTime) -> Bool {
-            now.milliseconds(since: time) < Self.pauseMilliseconds
-        }
         return activities.withLock { known in
+            guard let index = known.lastSeen.index(forKey: activity),
+                now.milliseconds(since: known.lastSeen.values[index]) < Self.pauseMilliseconds
+            else { return false }
+            known.lastSeen.values[index] = now
+            return true
+        }
+    }
+
+    /// Returns false if the activity is already under way.
+    private func begins(_ activity: Activity) -> Bool {
+        if continues(activity) { return false }
+        let now = clock.monotonic()
+        activities.withLock { known in
             if now >= known.nextSweep {
-                known.lastSeen = known.lastSeen.filter { isRecent($0.value) }
+                known.lastSeen = known.lastSeen.filter {
+                    now.milliseconds(since: $0.value) < Self.pauseMilliseconds
+                }
                 known.nextSweep = now.adding(milliseconds: Self.pauseMilliseconds)
             }
-            let last = known.lastSeen[activity]
-            if last != nil || known.lastSeen.count < Self.activityLimit {
-                known.lastSeen[activity] = now
-            }
-            return last.map(isRecent) ?? false
+            if known.lastSeen.count < Self.activityLimit { known.lastSeen[activity] = now }
         }
+        return true
     }
 }

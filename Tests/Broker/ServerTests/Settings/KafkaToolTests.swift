@@ -22,7 +22,8 @@ struct KafkaToolTests {
 
     @Test("the root logger's level decides what is logged, until a restart")
     func rootLogger() throws {
-        let fixture = try BrokerFixture()
+        // Audit events are written at any level.
+        let fixture = try BrokerFixture(["audit.enable=false"])
         var client = try fixture.connect()
         try client.createTopic("loud")
         #expect(try client.alter((8, "1"), [("root", "WARN")]).code == .noError)
