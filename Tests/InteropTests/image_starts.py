@@ -144,7 +144,7 @@ def dotnet_with_zookeeper(start: Start, steps: str, zookeeper: str):
     start.set(ZOOKEEPER_CONNECT=zookeeper, NODE_ID="1", CONTROLLER_QUORUM_VOTERS="1@localhost:9094")
     start.boot(f"{steps}{start.advertise},TC-0://alias:19092\nexec {CONFLUENT}/run", STARTED)
     start.require_record()
-    assert start.run("kafka-topics", "--bootstrap-server", "alias:19092", "--list") == "t\n"
+    assert start.run("kafka-topics", "--bootstrap-server", "alias:19092", "--list", "--exclude-internal") == "t\n"
     assert "denied" not in start.log.read_text()
     start.stop()
 
@@ -286,7 +286,7 @@ def wurstmeister_new_host_name(start: Start):
     start.boot("KAFKA_CREATE_TOPICS=t:1:1 exec start-kafka.sh", STARTED)
     start.stop()
     start.boot("HOSTNAME=other exec start-kafka.sh", STARTED)
-    assert start.run("kafka-topics", "--bootstrap-server", "localhost:9092", "--list") == "t\n"
+    assert start.run("kafka-topics", "--bootstrap-server", "localhost:9092", "--list", "--exclude-internal") == "t\n"
     start.stop()
     # The note of that name does not disturb a broker that uses the image's directory.
     start.boot(f"unset KAFKA_ZOOKEEPER_CONNECT KAFKA_ZOOKEEPER_FOUNDING_DELAY_MS\nexec {CONFLUENT}/run", STARTED)

@@ -173,4 +173,4 @@ def scripts(context: Context):
         nodes[0].start()
         assert run("cub", "kafka-ready", "-z", place, "1", "60").returncode == 0
         assert run("kafka-topics", f"--zookeeper={place}", "--create", "--topic", "t").returncode == 0
-        assert run("kafka-topics.sh", "--zookeeper", place, "--list").stdout == "t\n"
+        assert run("kafka-topics.sh", "--zookeeper", place, "--list", "--exclude-internal").stdout == "t\n"
