@@ -18,7 +18,7 @@ from clients.apus import Apus
 from clients.confluent import Sending, consumer
 from cluster import Cluster, free_ports
 from confluent_kafka import TopicPartition
-from harness import Context, Skip, case, count_brokers, require
+from harness import WITHOUT_AUDIT_TOPIC, Context, Skip, case, count_brokers, require
 from record import Record
 
 TOPIC, PARTITIONS, RECORD_BYTES = "history", 3, 10_000
@@ -98,6 +98,7 @@ def read(address: str, count: int, faults: list[Fault]) -> None:
 @contextmanager
 def small_disks(context: Context, settings: dict[str, object], size: int) -> Iterator[Cluster]:
     """Three nodes, each with a file system of `size` bytes that outlives its process but not this block."""
+    settings = WITHOUT_AUDIT_TOPIC | settings
     cluster = Cluster(
         str(Path(context.brokerd).resolve()), context.folder / context.topic("cluster"), settings
     )
