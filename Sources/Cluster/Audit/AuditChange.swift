@@ -3,7 +3,7 @@ package struct AuditChange: Equatable, Sendable {
     /// Stands for a value that may be a secret.
     package static let hidden = "[hidden]"
 
-    /// A verb, such as `delete`. For a denied request it is the operation that no ACL allows.
+    /// A verb, such as `delete`. For a denied request that changes nothing, it is the operation that no ACL allows.
     package var action: String
     /// What `name` is of, such as `topic`.
     package var type: String

@@ -6,7 +6,7 @@ package struct AuditChanges: Sendable {
     private static let successLimit = 50_000
     private static let failureLimit = 100
 
-    private(set) var listed: [AuditChange] = []
+    package private(set) var listed: [AuditChange] = []
     private var successCount = 0
     private var uncertainCount = 0
     private var failureCount = 0

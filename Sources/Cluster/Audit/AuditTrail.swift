@@ -9,6 +9,7 @@ package final class AuditTrail: Sendable {
 
     /// How long refusals are gathered.
     private static let periodMilliseconds: Int64 = 60_000
+    private static let gatheredChangeLimit = 10
 
     private struct State {
         var lastSequence: Int64 = 0
@@ -33,8 +34,13 @@ package final class AuditTrail: Sendable {
     /// Later events also go to `reader`.
     package func forward(to reader: Reader?) { state.withLock { $0.reader = reader } }
 
-    /// Gives the event its time and number, and writes it to the log before it returns.
+    /// Anybody can make a request fail, so failures are gathered.
     package func record(_ event: AuditEvent) {
+        if event.outcome == .failure { gather(event) } else { write(event) }
+    }
+
+    /// Gives the event its time and number, and writes it to the log before it returns.
+    package func write(_ event: AuditEvent) {
         let (parts, time) = (event.parts, clock.wall())
         let (first, reader) = state.withLock { state in
             defer { state.lastSequence += Int64(parts.count) }
@@ -50,12 +56,15 @@ package final class AuditTrail: Sendable {
         }
     }
 
-    /// For a denied request or a failed login, of which a client can cause any number.
-    package func gather(_ refusal: AuditEvent) {
+    /// For an event of which a client can cause any number, such as a denied request or a failed login.
+    package func gather(_ event: AuditEvent) {
+        var refusal = event
+        refusal.changes = Array(event.changes.prefix(Self.gatheredChangeLimit))
+        refusal.omittedCount += event.changes.count - refusal.changes.count
         let (beginsPeriod, isNew) = state.withLock {
             ($0.refusals.isEmpty, $0.refusals.add(refusal))
         }
-        if isNew { record(refusal) }
+        if isNew { write(refusal) }
         guard beginsPeriod else { return }
         loop.execute { [weak self, loop] in
             _ = loop.schedule(at: loop.now.adding(milliseconds: Self.periodMilliseconds)) {
@@ -68,6 +77,6 @@ package final class AuditTrail: Sendable {
     /// Writes the counts of the refusals so far. Call it before the process stops.
     package func endPeriod() {
         let refusals = state.withLock { exchange(&$0.refusals, with: RefusalTally()) }
-        for event in refusals.summary { record(event) }
+        for event in refusals.summary { write(event) }
     }
 }

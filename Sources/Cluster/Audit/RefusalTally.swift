@@ -1,17 +1,18 @@
 internal import ApusPrimitives
 
-/// The denied requests and failed logins of one period, by principal and address.
+/// The denied requests, failed changes and failed logins of one period, by principal, address and outcome.
 ///
 /// The first refusal of each kind is written at once, and its repeats are counted. What is beyond a limit is only counted.
-/// So a period has at most `sourceLimit × (2 × kindLimit + 1) + 1` events, however many requests are refused.
+/// So the events of a period are bounded, however many requests are refused.
 package struct RefusalTally: Sendable {
     package static let sourceLimit = 50
-    /// Different refusals of one source.
+    /// Different refusals of one source. The first of each API is kept beyond it, so harmless ones hide no serious one.
     package static let kindLimit = 5
 
     private struct Key: Hashable {
         let principal: ExactString?
         let address: ExactString?
+        let outcome: AuditEvent.Outcome
     }
 
     private struct Source {
@@ -33,7 +34,7 @@ package struct RefusalTally: Sendable {
 
     /// Returns whether the event is to be written now.
     package mutating func add(_ event: AuditEvent) -> Bool {
-        guard let position = position(of: event.client) else {
+        guard let position = position(of: event.client, event.outcome) else {
             otherCount += 1
             return false
         }
@@ -44,7 +45,8 @@ package struct RefusalTally: Sendable {
             sources[position].kinds[known].count += 1
             return false
         }
-        guard sources[position].kinds.count < Self.kindLimit else {
+        let isFirst = !sources[position].kinds.contains { $0.request == event.request }
+        guard isFirst || sources[position].kinds.count < Self.kindLimit else {
             sources[position].others.count += 1
             return false
         }
@@ -61,12 +63,15 @@ package struct RefusalTally: Sendable {
         return (sources.flatMap { $0.kinds + [$0.others] } + [rest]).filter { $0.count > 0 }
     }
 
-    private mutating func position(of client: AuditEvent.Client) -> Int? {
-        let key = Key(principal: client.principal?.exact, address: client.address?.exact)
+    private mutating func position(of client: AuditEvent.Client, _ outcome: AuditEvent.Outcome)
+        -> Int?
+    {
+        let key = Key(
+            principal: client.principal?.exact, address: client.address?.exact, outcome: outcome)
         if let position = positions[key] { return position }
         guard sources.count < Self.sourceLimit else { return nil }
         var others = AuditEvent(
-            nil, of: .init(principal: client.principal, address: client.address, id: nil), .denied)
+            nil, of: .init(principal: client.principal, address: client.address, id: nil), outcome)
         others.count = 0
         positions[key] = sources.count
         sources.append(Source(others: others))

@@ -66,6 +66,10 @@ struct AuditCommand: ClusterCommand {
             throw ClientError.invalid(
                 "the cluster has no \(TopicName.audit). Apus creates it for the first event, unless "
                     + "audit.topic.enable=false")
+        } catch let error as ClientError where error.code == .topicAuthorizationFailed {
+            throw ClientError.invalid(
+                "audit events need Describe on the cluster, and Read on the topic \(TopicName.audit)"
+            )
         }
         return try await PartitionRead.with(
             partitions, from: start, until: follows ? .followingPartitions : .end,

@@ -66,6 +66,70 @@ internal import Testing
             ])
     }
 
+    @Test("the first change of a setting says what the topic had inherited")
+    func inherited() async throws {
+        await desk("produce orders", input: "one\n")
+        await desk("config set --topic orders segment.ms=70000")
+        #expect(try await desk.auditEvents().flatMap(\.changes).map(\.from) == ["604800000"])
+    }
+
+    /// Commits these offsets of `orders-0` on one connection, without a member.
+    private func commit(_ requests: [[Int64]]) async throws {
+        await desk("produce orders", input: "one\n")
+        await desk("consume orders --group billing")
+        let cluster = try Cluster.of(desk.broker)
+        let id = try await cluster.describe(topics: ["orders"]).topic("orders").id
+        for offsets in requests {
+            var request = OffsetCommitRequest()
+            request.groupId = "billing"
+            let parts = offsets.map { offset in
+                OffsetCommitRequest.OffsetCommitRequestPartition.with {
+                    $0.committedOffset = offset
+                }
+            }
+            request.topics = [
+                .with { ($0.name, $0.topicId, $0.partitions) = ("orders", id, parts) }
+            ]
+            _ = try await cluster.call(request, at: BrokerID(1), for: ObjectIdentifier(cluster))
+        }
+        await cluster.close()
+    }
+
+    @Test("a consumer's progress leaves no event, and each reset on its connection does")
+    func resets() async throws {
+        try await commit([[3], [4], [4], [0], [2], [1]])
+        #expect(try await desk.auditEvents().flatMap(\.changes).map(\.to) == ["3", "0", "1"])
+    }
+
+    @Test("a reader cannot fill the topic with commits")
+    func commitFlood() async throws {
+        try await commit(Array(repeating: (0..<9000).reversed(), count: 4))
+        let events = try await desk.auditEvents()
+        #expect(events.flatMap(\.changes).count == 18_001 && events.last?.omittedCount == 9000)
+    }
+
+    @Test("a user without rights cannot fill it with failures, and each denied topic is named")
+    func failureFlood() async throws {
+        var settings = KafkaSettings(desk.broker.addresses[Desk.Listener.saslPlain.rawValue])
+        settings.security = KafkaSecurity(tls: nil, login: .plain("bob", password: "hush"))
+        try await withKafka(settings) { kafka in
+            func delete(_ topics: [DeleteTopicsRequest.DeleteTopicState]) async throws {
+                let request = DeleteTopicsRequest.with {
+                    ($0.topics, $0.timeoutMs) = (topics, 60_000)
+                }
+                _ = try await kafka.cluster.call(
+                    request, at: BrokerID(1), for: ObjectIdentifier(kafka.cluster))
+            }
+            for _ in 0..<50 {
+                try await delete([.with { ($0.name, $0.topicId) = (nil, .random(PosixRandom())) }])
+            }
+            try await delete(["orders", "payments"].map { name in .with { $0.name = name } })
+        }
+        let events = try await desk.auditEvents()
+        #expect(events.count { $0.outcome == .failure } == RefusalTally.kindLimit)
+        #expect(events.last?.changes.map(\.name) == ["orders", "payments"])
+    }
+
     @Test("no event has a password, even of a setting that is refused or misspelt")
     func secrets() async throws {
         await desk("user set alice", input: "s3cret\n")
@@ -73,11 +137,12 @@ internal import Testing
             "listener.name.ssl.ssl.key.password=s3cret", "ssl.key.pasword=s3cret",
             "console.password=s3cret",
             "console.sql.url=http://me:s3cret@127.0.0.1",
+            "console.schema.registry.url=http://127.0.0.1/?key=s3cret",
         ] {
             _ = await desk.run("config set --broker 1 \(setting)")
         }
         let changes = try await desk.auditEvents().flatMap(\.changes)
-        #expect(changes.count { $0.type == "broker" } == 4)
+        #expect(changes.count { $0.type == "broker" } == 5)
         #expect(changes.allSatisfy { $0.to == AuditChange.hidden })
         #expect(await !desk.run("audit --json").output.contains("s3cret"))
     }
@@ -87,7 +152,7 @@ internal import Testing
         await desk("acl add --allow User:bob --operation all --topic *")
         _ = try await desk.auditEvents()
         #expect(await desk("topic list --internal --names \(asBob)").isEmpty)
-        #expect(await desk.run("audit \(asBob)").code != .success)
+        #expect(await desk.run("audit \(asBob)").errors.contains("Describe on the cluster"))
         await desk("acl add --allow User:bob --operation describe --cluster")
         #expect(await desk("audit \(asBob)").contains { $0.contains("CreateAcls") })
     }

@@ -49,6 +49,16 @@ internal import Testing
         #expect(tally.summary.map(\.count) == [999])
     }
 
+    @Test("harmless refusals hide none of another API")
+    func otherAPI() {
+        var tally = RefusalTally()
+        for topic in 0..<100 { _ = tally.add(denial(1, topic: topic)) }
+        var grant = denial(1)
+        grant.request = "CreateAcls"
+        let isWritten = tally.add(grant)
+        #expect(isWritten)
+    }
+
     @Test("a flood from many users leaves a bounded number of events, which count every refusal")
     func flood() {
         var tally = RefusalTally()

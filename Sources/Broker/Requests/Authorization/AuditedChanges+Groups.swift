@@ -4,17 +4,11 @@ internal import ApusPrimitives
 internal import ApusWireProtocol
 
 /// A tool resets offsets with a commit that names no member. A consumer that assigns its partitions itself sends the same
-/// request, but keeps sending it.
+/// request, and `CommitWatch` tells them apart.
 extension OffsetCommitRequest {
     var isChange: Bool { generationIdOrMemberEpoch < 0 && memberId.isEmpty }
 
-    /// A failed attempt does not hide the next one.
-    func activity(_ response: OffsetCommitResponse) -> String? {
-        let hasFailed = response.topics.contains { $0.partitions.contains { $0.errorCode != 0 } }
-        return hasFailed ? "\0\(groupId)" : groupId
-    }
-
-    var continuedActivity: String? { groupId }
+    var commit: OffsetCommitRequest? { self }
 
     func list(
         into changes: inout AuditChanges, _ response: OffsetCommitResponse,

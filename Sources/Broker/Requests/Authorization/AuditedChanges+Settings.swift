@@ -19,8 +19,10 @@ struct SettingOwner {
     {
         let isKnown = isKnownAsHarmless(setting)
         func shown(_ value: String) -> String {
-            // A URL may have a password before its host.
-            let mayHaveLogin = value.utf8.contains(UInt8(ascii: "@"))
+            // A URL may have a password before its host, or in its query.
+            let mayHaveLogin = value.utf8.contains {
+                $0 == UInt8(ascii: "@") || $0 == UInt8(ascii: "?")
+            }
             return isKnown && !mayHaveLogin ? value : AuditChange.hidden
         }
         return AuditChange(

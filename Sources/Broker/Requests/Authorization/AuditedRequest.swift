@@ -17,14 +17,14 @@ protocol AuditedRequest: RequestMessage {
     func list(into changes: inout AuditChanges, _ response: Response, before image: MetadataImage)
     /// Names an activity that a client keeps up, such as polling. Only its first request on a connection leaves an event.
     func activity(_ response: Response) -> String?
-    /// The activity that this request continues whatever its response is, if that is under way. Asking costs no allocation.
-    var continuedActivity: String? { get }
+    /// The request itself, if it is a commit. Consumers send those too.
+    var commit: OffsetCommitRequest? { get }
 }
 
 extension AuditedRequest {
     static var isSentBetweenBrokers: Bool { false }
     func activity(_: Response) -> String? { nil }
-    var continuedActivity: String? { nil }
+    var commit: OffsetCommitRequest? { nil }
 }
 
 /// Changes the cluster for an operator.
@@ -42,6 +42,23 @@ extension RoutineRequest {
     static var isAdministrative: Bool { false }
     var isChange: Bool { false }
     func list(into _: inout AuditChanges, _: Response, before _: MetadataImage) {}
+}
+
+extension AuditedRequest {
+    var findDenied: @Sendable (Response, MetadataImage) -> [AuditChange] {
+        { denied(in: $0, before: $1) }
+    }
+
+    /// What it would have changed, had no ACL been missing.
+    private func denied(in response: Response, before image: MetadataImage) -> [AuditChange] {
+        var changes = AuditChanges()
+        if isChange { list(into: &changes, response, before: image) }
+        return changes.listed.filter { $0.error?.hasSuffix("AUTHORIZATION_FAILED") == true }.map {
+            var change = $0
+            change.error = nil
+            return change
+        }
+    }
 }
 
 extension AuditChanges {

@@ -23,10 +23,14 @@ final class DenialLog: Sendable {
             "denied: \(head.principal) from \(host) lacks \(denial), for \(head.apiKey)\(advice)")
     }
 
-    func audit(_ denial: Denial, _ head: RequestHead, from host: String) {
+    /// - Parameter attempts: the changes that were denied; empty for a request that makes none.
+    func audit(
+        _ denial: Denial, _ head: RequestHead, from host: String, attempts: [AuditChange] = []
+    ) {
         guard let trail else { return }
         let lacking = AuditChange(
             "\(denial.wish)", denial.resource.type.auditWord, denial.resource.name)
-        trail.gather(AuditEvent("\(head.apiKey)", of: .init(head, at: host), .denied, [lacking]))
+        let changes = attempts.isEmpty ? [lacking] : attempts
+        trail.gather(AuditEvent("\(head.apiKey)", of: .init(head, at: host), .denied, changes))
     }
 }

@@ -1,3 +1,4 @@
+internal import ApusAudit
 internal import ApusCoordination
 package import ApusMetadata
 internal import ApusPrimitives
@@ -51,11 +52,15 @@ package struct AccessGuard: Sendable {
 
     /// Has a request restricted to what its client may do. What the client is refused, the operator hears, too.
     ///
-    /// - Parameter known: the metadata to judge by; nil for the newest.
+    /// - Parameters:
+    ///   - known: the metadata to judge by; nil for the newest.
+    ///   - attempts: called after a denial. Its result finds the denied changes in the response.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func judge<Response: ResponseMessage>(
         _ head: RequestHead, from host: String, at now: MonotonicTime,
-        in known: MetadataImage? = nil, _ restrict: (Access) -> Verdict<Response>
+        in known: MetadataImage? = nil,
+        attempts: () -> (@Sendable (Response, MetadataImage) -> [AuditChange])? = { nil },
+        restrict: (Access) -> Verdict<Response>
     ) -> Verdict<Response> {
         let image = known ?? image()
         let access = access(of: head.principal, from: host, in: image)
@@ -64,11 +69,13 @@ package struct AccessGuard: Sendable {
         let advice =
             image == nil
             ? "; until this node has loaded the ACLs, only super.users are allowed" : ""
+        let attempts = attempts()
         // Lists leave out what may not be seen, which is no refusal.
         @Sendable func report(_ response: Response) {
             guard response.hasDenial(version: head.version) else { return }
             denials.warn(of: denial, head, from: host, at: now, advice: advice)
-            denials.audit(denial, head, from: host)
+            denials.audit(
+                denial, head, from: host, attempts: attempts?(response, access.image) ?? [])
         }
         switch verdict {
         case .allowed: break

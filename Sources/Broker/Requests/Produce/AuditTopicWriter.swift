@@ -147,7 +147,7 @@ package final class AuditTopicWriter: Sendable {
         if lostCount > 0 {
             var loss = AuditEvent("EventsLost", of: .unknown, .failure)
             loss.count = lostCount
-            trail.record(loss)
+            trail.write(loss)
         }
         attempt()
     }

@@ -2,6 +2,7 @@ internal import ApusAudit
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusSettings
 internal import ApusWireProtocol
 internal import Synchronization
 
@@ -29,12 +30,16 @@ package final class RequestAudit: Sendable {
     private let isOfController: Bool
     private let clock: any Clock
     private let image: @Sendable () -> MetadataImage
+    private let layers: @Sendable () -> ConfigurationLayers?
     private let activities = Mutex(Activities())
+    private let commits = Mutex(CommitWatch())
 
     init(
         _ trail: AuditTrail, isOfController: Bool, clock: any Clock,
+        layers: @escaping @Sendable () -> ConfigurationLayers?,
         image: @escaping @Sendable () -> MetadataImage
     ) {
+        self.layers = layers
         self.trail = trail
         self.isOfController = isOfController
         self.clock = clock
@@ -47,11 +52,9 @@ package final class RequestAudit: Sendable {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func watch<Request: AuditedRequest>(_ request: Request, _ call: inout Call<Request.Response>) {
         guard request.isChange else { return }
-        if let name = request.continuedActivity,
-            continues(
-                Activity(connection: call.connection.id, api: call.head.apiKey, name: name.exact))
-        {
-            return
+        if let commit = request.commit {
+            let (connection, now) = (call.connection.id, clock.monotonic())
+            if commits.withLock({ $0.isProgress(commit, on: connection, at: now) }) { return }
         }
         let (head, address) = (call.head, call.connection.peerAddress)
         if isOfController || Request.isSentBetweenBrokers,
@@ -85,38 +88,60 @@ package final class RequestAudit: Sendable {
             {
                 return
             }
+            let (name, client) = ("\(head.apiKey)", AuditEvent.Client(head, at: address))
             var changes = AuditChanges()
             request.list(into: &changes, response, before: before)
             if changes.isEmpty { return }
-            trail.record(AuditEvent("\(head.apiKey)", of: .init(head, at: address), changes))
+            var event = AuditEvent(name, of: client, changes)
+            if let commit = request.commit, !admits(commit, as: event, on: connection) {
+                event.omittedCount += event.changes.count
+                event.changes = [AuditChange("set-offset", "group", commit.groupId)]
+                return trail.gather(event)
+            }
+            if head.apiKey != CreateTopicsRequest.apiKey {
+                event.changes = event.changes.map(withInheritedValue)
+            }
+            trail.record(event)
         }
     }
 
-    /// Returns whether the activity is under way, and then prolongs it.
-    private func continues(_ activity: Activity) -> Bool {
+    /// Returns whether the commit's event may list it.
+    private func admits(_ commit: OffsetCommitRequest, as event: AuditEvent, on connection: UInt64?)
+        -> Bool
+    {
         let now = clock.monotonic()
-        return activities.withLock { known in
-            guard let index = known.lastSeen.index(forKey: activity),
-                now.milliseconds(since: known.lastSeen.values[index]) < Self.pauseMilliseconds
-            else { return false }
-            known.lastSeen.values[index] = now
-            return true
+        let client = "\(event.client.address ?? "") \(event.client.principal ?? "")"
+        return commits.withLock {
+            if let connection {
+                $0.note(commit, hasSucceeded: event.outcome == .success, on: connection, at: now)
+            }
+            return event.outcome == .failure || $0.spend(on: commit, of: client, at: now)
         }
+    }
+
+    /// A topic without a value of its own had the brokers'.
+    private func withInheritedValue(_ change: AuditChange) -> AuditChange {
+        guard change.type == "topic", change.action == "set", change.from == nil,
+            change.to != AuditChange.hidden, let key = change.key, let layers = layers()
+        else { return change }
+        var change = change
+        change.from = TopicConfiguration.value(key, overrides: [:], layers: layers)?.text
+        return change
     }
 
     /// Returns false if the activity is already under way.
     private func begins(_ activity: Activity) -> Bool {
-        if continues(activity) { return false }
         let now = clock.monotonic()
-        activities.withLock { known in
+        return activities.withLock { known in
             if now >= known.nextSweep {
                 known.lastSeen = known.lastSeen.filter {
                     now.milliseconds(since: $0.value) < Self.pauseMilliseconds
                 }
                 known.nextSweep = now.adding(milliseconds: Self.pauseMilliseconds)
             }
+            let last = known.lastSeen.removeValue(forKey: activity)
             if known.lastSeen.count < Self.activityLimit { known.lastSeen[activity] = now }
+            return last.map { now.milliseconds(since: $0) >= Self.pauseMilliseconds } ?? true
         }
-        return true
     }
 }

@@ -109,9 +109,11 @@ final class Route: Sendable {
                 }
             }
             if let access = rules.access {
+                let asked = Handler.Request.isAdministrative ? request : nil
                 let verdict = access.judge(
-                    head, from: connection.peerAddress, at: connection.loop.now
-                ) { handler.restrict(&request, to: $0) }
+                    head, from: connection.peerAddress, at: connection.loop.now,
+                    attempts: { asked?.findDenied },
+                    restrict: { handler.restrict(&request, to: $0) })
                 switch verdict {
                 case .allowed: break
                 case .partly(let complete): call.completion = complete

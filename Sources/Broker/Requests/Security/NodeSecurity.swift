@@ -158,11 +158,15 @@ package final class NodeSecurity: Sendable {
     }
 
     /// For the listeners of this node's broker, or of its controller. nil with `audit.enable=false`.
+    ///
+    /// - Parameter view: nil for the controller.
     package func requestAudit(
-        isOfController: Bool, _ image: @escaping @Sendable () -> MetadataImage
+        in view: CurrentView?, _ image: @escaping @Sendable () -> MetadataImage
     ) -> RequestAudit? {
         auditTrail.map {
-            RequestAudit($0, isOfController: isOfController, clock: world.clock, image: image)
+            RequestAudit(
+                $0, isOfController: view == nil, clock: world.clock,
+                layers: { view?.now.settings.layers }, image: image)
         }
     }
 

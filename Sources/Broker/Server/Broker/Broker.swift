@@ -355,7 +355,7 @@ extension Broker {
             background: world.background, access: security.accessGuard { view.now.image },
             throttles: throttles,
             abandoned: memory.map { AbandonedRequests(limit: $0.abandoned, loan: $0.loan) },
-            view: view, audit: security.requestAudit(isOfController: false) { view.now.image },
+            view: view, audit: security.requestAudit(in: view) { view.now.image },
             peerLog: RateLimitedLog(world.log))
     }
 
