@@ -4,6 +4,7 @@ internal import ApusClient
 internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusRecordFormat
+internal import ApusWireProtocol
 
 /// `apus audit`: prints the events of the audit topic.
 struct AuditCommand: ClusterCommand {
