@@ -36,6 +36,7 @@ MODULES = (
     "tiered",
     "standby",
     "runbook",
+    "procedures",
     "shell",
     "manual",
     "crash",
