@@ -15,6 +15,7 @@ from time import time
 from urllib.parse import quote, urlsplit
 from urllib.request import Request, urlopen
 
+import console_access as access
 import console_connectors as connectors
 import console_queries as queries
 import console_scenarios as more
@@ -357,8 +358,9 @@ def measure_first_view(stage, page, topics):
     for _ in range(rounds):
         page.open(stage.url)
         page.sees(f"of {topics} topics", "120")
+        # The first request is the header's.
         asked, answered, shown = page.value(
-            "(([r]) => [r.startTime, r.responseEnd, firstView])"
+            "(([, r]) => [r.startTime, r.responseEnd, firstView])"
             "(performance.getEntriesByType('resource'))"
         )
         times.append((shown, asked, answered - asked, shown - answered))
@@ -385,6 +387,10 @@ def five_thousand_topics_are_listed(stage, page):
 WRITABLE = {"console.write": "true"}
 QUICK_SHARES = {f"group.share.{bound}heartbeat.interval.ms": "200" for bound in ("", "min.")}
 CLOSED = {**secure.CLOSED_NODE, **WRITABLE, "console.listener": "https://127.0.0.1:0"}
+WITH_SCRAM = {
+    "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+    "listener.name.controller.sasl.enabled.mechanisms": "PLAIN",
+}
 #: With how many brokers each runs, and their settings.
 SCENARIOS = {
     messages_are_merged_searched_linked_and_followed: ([1, 3], {}),
@@ -428,6 +434,12 @@ SCENARIOS = {
     more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
     more.audit_events_need_a_right_and_stay_text: ([3], {**CLOSED, "audit.topic.enable": "true"}),
     more.lost_coordinators_are_named: ([3], {}),
+    access.acls_are_edited_with_the_rights_of_the_user: ([3], CLOSED),
+    access.users_are_edited_and_no_password_is_sent: ([3], CLOSED | WITH_SCRAM),
+    access.quotas_are_edited_with_the_rights_of_the_user: ([3], CLOSED),
+    access.one_partition_moves_and_the_others_stay: ([1], WRITABLE),
+    access.a_read_only_console_offers_no_change_of_access: ([3], CLOSED | {"console.write": "false"}),
+    access.a_gateway_without_connectors_says_so: ([1], WRITABLE),
 }
 #: What --short runs, and with how many brokers.
 SHORT = {

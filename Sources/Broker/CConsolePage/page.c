@@ -40,6 +40,9 @@ TEXT(apus_console_script,
      PART("nodes.js")
      PART("audit.js")
      PART("actions.js")
+     PART("acls.js")
+     PART("users.js")
+     PART("quotas.js")
      PART("differences.js")
      PART("schemas.js")
      PART("produce.js")
@@ -73,6 +76,9 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/nodes.js") && \
     __has_include("../Console/Page/audit.js") && \
     __has_include("../Console/Page/actions.js") && \
+    __has_include("../Console/Page/acls.js") && \
+    __has_include("../Console/Page/users.js") && \
+    __has_include("../Console/Page/quotas.js") && \
     __has_include("../Console/Page/differences.js") && \
     __has_include("../Console/Page/schemas.js") && \
     __has_include("../Console/Page/produce.js") && \

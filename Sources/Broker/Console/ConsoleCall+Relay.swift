@@ -13,15 +13,19 @@ extension ConsoleCall {
             let version = parts[1].split(separator: ".").last.flatMap({ Int16($0) })
         else { throw HTTPRefusal.nothingHere }
 
-        func pass<Request: RequestMessage>(
-            _: Request.Type, adjust: (inout Request) -> Void = { _ in }
-        ) throws {
+        func read<Request: RequestMessage>(_: Request.Type) throws -> Request {
             var reader = ByteReader(http.body, elements: 100_000)
-            var request = try Request(from: &reader, version: version)
+            let request = try Request(from: &reader, version: version)
             try reader.expectEnd()
+            return request
+        }
+        func pass<Request: RequestMessage>(
+            _ type: Request.Type, adjust: (inout Request) -> Void = { _ in }
+        ) throws {
+            var request = try read(type)
             adjust(&request)
             ask(request, version: version, of: broker) { [reply] in
-                reply(Reply(type: "application/octet-stream", body: $0.encoded(version: version)))
+                reply(Reply($0, version: version))
             }
         }
         func change(_ type: (some RequestMessage).Type) throws {
@@ -43,6 +47,8 @@ extension ConsoleCall {
         case "DescribeLogDirs.4": try pass(DescribeLogDirsRequest.self)
         case "DescribeQuorum.2": try pass(DescribeQuorumRequest.self)
         case "DescribeAcls.2": try pass(DescribeAclsRequest.self)
+        case "DescribeClientQuotas.1": try pass(DescribeClientQuotasRequest.self)
+        case "DescribeUserScramCredentials.0": try pass(DescribeUserScramCredentialsRequest.self)
         case "ListTransactions.0": try pass(ListTransactionsRequest.self)
         case "DescribeTransactions.0": try pass(DescribeTransactionsRequest.self)
         case "ListPartitionReassignments.0": try pass(ListPartitionReassignmentsRequest.self)
@@ -53,7 +59,20 @@ extension ConsoleCall {
         case "OffsetCommit.8": try change(OffsetCommitRequest.self)
         case "AlterShareGroupOffsets.0": try change(AlterShareGroupOffsetsRequest.self)
         case "DeleteGroups.2": try change(DeleteGroupsRequest.self)
+        case "CreateAcls.2": try change(CreateAclsRequest.self)
+        case "DeleteAcls.2": try change(DeleteAclsRequest.self)
+        case "AlterClientQuotas.1": try change(AlterClientQuotasRequest.self)
+        case "AlterUserScramCredentials.0" where broker == nil:
+            try settings.requireWritable()
+            try alterCredentials(read(AlterUserScramCredentialsRequest.self))
         default: throw HTTPRefusal.nothingHere
         }
+    }
+}
+
+extension Reply {
+    /// A response in Kafka's own encoding.
+    init(_ response: some ResponseMessage, version: Int16) {
+        self.init(type: "application/octet-stream", body: response.encoded(version: version))
     }
 }

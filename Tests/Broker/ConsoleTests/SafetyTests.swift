@@ -10,10 +10,10 @@ internal import Testing
 
 @Suite("Who may do what in the console")
 struct SafetyTests {
-    @Test("the page is under 170 KB, and its policy allows only its own script")
+    @Test("the page is under 190 KB, and its policy allows only its own script")
     func page() throws {
         let reply = try #require(Fixture().send("GET /"))
-        #expect(reply.body.count < 170_000)
+        #expect(reply.body.count < 190_000)
         let script = try #require(
             reply.body.text?.split(separator: #"<script type="module">"#).last)
         let hash = Base64.encode(SHA2.sha256.digest(Array(script.utf8.dropLast("</script>".count))))
@@ -91,6 +91,8 @@ struct SafetyTests {
     @Test("changes need console.write", arguments: [false, true])
     func changes(isWritable: Bool) {
         let fixture = Fixture { $0.isWritable = isWritable }
+        var userDeletion = AlterUserScramCredentialsRequest()
+        userDeletion.deletions = [.init()]
         let changes = [
             "kafka/CreateTopics.5": CreateTopicsRequest().encoded(version: 5),
             "kafka/DeleteTopics.5": DeleteTopicsRequest().encoded(version: 5),
@@ -99,10 +101,32 @@ struct SafetyTests {
             "kafka/OffsetCommit.8": OffsetCommitRequest().encoded(version: 8),
             "kafka/AlterShareGroupOffsets.0": AlterShareGroupOffsetsRequest().encoded(version: 0),
             "kafka/DeleteGroups.2": DeleteGroupsRequest().encoded(version: 2),
+            "kafka/CreateAcls.2": CreateAclsRequest().encoded(version: 2),
+            "kafka/DeleteAcls.2": DeleteAclsRequest().encoded(version: 2),
+            "kafka/AlterClientQuotas.1": AlterClientQuotasRequest().encoded(version: 1),
+            "kafka/AlterUserScramCredentials.0": userDeletion.encoded(version: 0),
             "produce": Bytes(#"{"topic":"t"}"#),
         ]
         for (path, body) in changes { _ = fixture.send("POST /\(path)", body) }
         #expect(fixture.broker.requestCount == (isWritable ? changes.count : 0))
+    }
+
+    @Test(
+        "a user's credentials are changed one by one, up to the first that fails",
+        arguments: [(2, false, 2), (2, true, 1), (3, false, 0)])
+    func credentials(count: Int, isDenied: Bool, sent: Int) {
+        let fixture = Fixture { $0.isWritable = true }
+        var response = AlterUserScramCredentialsResponse()
+        response.results = [.init()]
+        response.results[0].errorCode = isDenied ? ErrorCode.clusterAuthorizationFailed.rawValue : 0
+        fixture.broker.respond(with: response)
+        var request = AlterUserScramCredentialsRequest()
+        request.upsertions = Array(repeating: .init(), count: count)
+        _ = fixture.send("POST /kafka/AlterUserScramCredentials.0", request.encoded(version: 0))
+        let sizes = fixture.broker.asked.withLock { asked in
+            asked.map { ($0.request as? AlterUserScramCredentialsRequest)?.upsertions.count }
+        }
+        #expect(sizes == Array(repeating: 1, count: sent))
     }
 
     @Test("looking creates no topic, and other requests or versions do not get through")
@@ -111,7 +135,7 @@ struct SafetyTests {
         #expect(fixture.metadata() == .ok)
         let request = fixture.broker.asked.withLock { $0.first?.request as? MetadataRequest }
         #expect(request?.allowAutoTopicCreation == false)
-        for path in ["Metadata.1", "CreateAcls.2", "", "Metadata.9/x"] {
+        for path in ["Metadata.1", "UpdateFeatures.1", "", "Metadata.9/x"] {
             #expect(fixture.send("POST /kafka/\(path)")?.status == .notFound)
         }
         #expect(fixture.send("POST /kafka/Metadata.9", Bytes([0xff, 0x7f]))?.status == .badRequest)

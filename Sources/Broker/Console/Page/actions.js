@@ -4,6 +4,16 @@ const isWritable = page.writable === 'true';
 /** @param {string} label @param {() => void} open */
 const action = (label, open) => isWritable && button(label, open);
 /**
+ * The button of a table's row. Its name keeps the focus on it when the table is redrawn.
+ * @param {string} label
+ * @param {string} row
+ * @param {() => void} open
+ */
+const rowAction = (label, row, open) => [
+  Object.assign(button(label, open), { name: `${label} ${row}` }),
+  ' ',
+];
+/**
  * A word for a shell. Characters that are invisible, or that copying would change, become bytes.
  * @param {string} word
  */
@@ -27,6 +37,12 @@ const named = (kind, name) => (name.startsWith('-') ? `--${kind}=${name}` : name
 const apus = (...words) => ['apus', ...words.flat()].map(quoted).join(' ');
 /** @param {string} name @param {string} value */
 const option = (name, value) => (value ? [name, value] : []);
+/**
+ * An option whose value may be empty, or start with a dash.
+ * @param {string} name
+ * @param {string} value
+ */
+const valued = (name, value) => (value.startsWith('-') ? [`${name}=${value}`] : [name, value]);
 const positive = { inputMode: 'numeric', pattern: '[1-9][0-9]*' };
 
 /**
@@ -125,12 +141,13 @@ function addPartitions(name) {
  * @param {string} command
  * @param {(request: object) => Promise<unknown>} remove
  * @param {string} next
+ * @param {{ title?: string, details?: Content }} more
  */
-function offerDeletion(name, command, remove, next) {
+function offerDeletion(name, command, remove, next, { title = `Delete ${name}`, details } = {}) {
   offer(
-    `Delete ${name}`,
+    title,
     'Delete',
-    field('This cannot be undone. Type the name to confirm.', 'name'),
+    [details, field('This cannot be undone. Type the name to confirm.', 'name')],
     () => command,
     async v => {
       if (visible(v.name) !== visible(name)) throw Error(`Type ${name} to delete it.`);

@@ -68,16 +68,13 @@ const connectorCommands = {
 /** @param {Connector} connector */
 function connectorActions({ name, state }) {
   const verbs = /^(PAUSED|STOPPED)/.test(state) ? ['Resume'] : ['Pause', 'Restart'];
-  /** The name keeps the focus on its button when the list is redrawn. @param {string} verb */
-  const control = verb =>
-    Object.assign(button(verb, () => open(verb)), { name: `${verb} ${name}` });
   /** @param {string} verb */
   function open(verb) {
     if (verb === 'Edit') return editConnector(name).catch(report);
     const request = { action: verb.toLowerCase(), name };
     offerConnectorChange(`${verb} ${name}`, verb, request, note(connectorCommands[verb]));
   }
-  return ['Edit', ...verbs].map(verb => [control(verb), ' ']);
+  return ['Edit', ...verbs].map(verb => rowAction(verb, name, () => open(verb)));
 }
 
 /** @type {Record<string, (connector: Connector) => Content>} */
@@ -117,6 +114,18 @@ function connectorsView(view) {
     ...connectorColumns,
     ...(isWritable && { Actions: connectorActions }),
   });
-  fill(view, heading('Connectors', action('New connector', createConnector)), list.parts);
-  repeat(view, async () => list.update((await askCatalog('SHOW CONNECTORS;'))[0].connectors));
+  const title = heading('Connectors', action('New connector', createConnector));
+  fill(view, title, list.parts);
+  repeat(view, async () => {
+    const results = await askCatalog('SHOW CONNECTORS;').catch(error => {
+      if (!error.message.includes("connectors need Kafka Connect's routes")) throw error;
+    });
+    if (!results) {
+      const advice = `This gateway has no connectors. To run them in it, set its connect.listeners
+        to an http address. To use a Kafka Connect worker, set its sql.connect.url.`;
+      return redraw(view, heading('Connectors'), el('p.empty', advice));
+    }
+    if (!title.isConnected) fill(view, title, list.parts);
+    await list.update(results[0].connectors);
+  });
 }

@@ -189,6 +189,13 @@ function listing(noun, columns, { step = 50, complete, isFolded } = {}) {
 /** @param {string} label @param {string} name @param {object} [more] */
 const field = (label, name, more, tag = 'input') =>
   el('label', label, el(tag, { name, spellcheck: false, autocomplete: 'off', ...more }));
+/**
+ * @param {string} label
+ * @param {string} name
+ * @param {string[][]} options Each is a text, and a value if that differs. The first is chosen.
+ */
+const choice = (label, name, options) =>
+  el('label', label, el('select', { name }, options.map(each => new Option(...each))));
 /** @param {HTMLFormElement} form */
 const valuesOf = form => /** @type {Fields} */ (Object.fromEntries(new FormData(form)));
 

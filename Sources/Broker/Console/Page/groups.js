@@ -89,6 +89,9 @@ function groupView(view, { name }) {
           'Lag.number': p => count(p.lag),
           'Member.code.member.wide': p =>
             p.readers > 1 ? `${p.readers} members` : p.member?.instance ?? p.member?.id ?? '–',
+          ...isWritable && {
+            'Actions.tight': p => rowAction('Move', idOf(p), () => moveOffsets(group, p)),
+          },
         },
         'No committed offsets.',
       ),

@@ -28,6 +28,8 @@ const views = new Map(
     reassignments: reassignmentsView,
     transactions: transactionsView,
     acls: aclsView,
+    users: usersView,
+    quotas: quotasView,
     audit: auditView,
     settings: settingsView,
   }),
@@ -70,7 +72,9 @@ function loginView(view) {
       heading('Log in'),
       form(
         async values => {
-          localStorage.session = (await call('login', values)).token;
+          const { token } = await call('login', values);
+          localStorage.user = values.user ?? '';
+          localStorage.session = token;
           show();
         },
         page.login === 'user' && field('User', 'user', { autocomplete: 'username' }),
@@ -87,6 +91,7 @@ function loginView(view) {
 
 function forgetSession() {
   delete localStorage.session;
+  delete localStorage.user;
   draft = '';
   knownQueries = [];
   showHealth([]);
@@ -97,6 +102,20 @@ function forgetSession() {
 function go(target) {
   if (target !== location.hash) history.pushState(null, '', target);
   show();
+}
+
+/** The cluster's id, once it is known. */
+const clusterName = el('span', { title: 'The id of the cluster' });
+
+/** Says which cluster this is, and whose rights apply. */
+function headerNames() {
+  // Without an id, a view reports why the broker does not respond.
+  metadata([]).then(
+    ({ cluster }) => fill(clusterName, `Cluster ${cluster}`),
+    () => {},
+  );
+  const user = page.login === 'user' && el('b', { title: 'Your ACLs apply' }, localStorage.user);
+  return el('div.identity', clusterName, user);
 }
 
 // Each view gets a new <main>. Work for a view ends when its element has left the document.
@@ -117,6 +136,7 @@ async function show() {
     el('b', 'Apus'),
     !mustLogIn() && [
       tabs(Object.values(sections), fields.topic ? 'topics' : section),
+      headerNames(),
       !isWritable && badge('read-only', 'note.wide'),
       page.login && button('Log out', () => call('logout').then(forgetSession, report)),
       el('button.wide', { onclick: help, ariaLabel: 'Keys' }, '?'),
@@ -180,5 +200,7 @@ addEventListener('keydown', event => {
   }
 });
 addEventListener('hashchange', show);
+// All tabs share the session, so a login in another tab changes the user of this one.
+addEventListener('storage', event => event.key === 'session' && show());
 show();
 watchHealth();

@@ -1,8 +1,8 @@
-// The cluster as a whole: its health, brokers, controllers, reassignments, transactions and ACLs.
+// The cluster as a whole: its health, brokers, controllers, reassignments and transactions.
 
-const clusterViews = ['brokers', 'controllers', 'reassignments', 'transactions', 'acls', 'audit'];
-/** @param {string} current */
-const clusterHeading = current => [heading('Cluster'), tabs(clusterViews, current)];
+const clusterViews = 'brokers controllers reassignments transactions acls users quotas audit'.split(' ');
+/** @param {string} current @param {...Content} tools */
+const clusterHeading = (current, ...tools) => [heading('Cluster', tools), tabs(clusterViews, current)];
 
 /**
  * What `apus cluster` would report. A check that fails is a finding too.
@@ -218,44 +218,5 @@ function transactionsView(view) {
     });
     found.sort((a, b) => compare(isOpen(b), isOpen(a)) || compare(a.name, b.name));
     await list.update(found, gap);
-  });
-}
-
-// By Kafka's codes. 1 matches anything in a filter.
-const resourceTypes = '- - Topic Group Cluster TransactionalId DelegationToken User'.split(' ');
-const operations = `- - All Read Write Create Delete Alter Describe ClusterAction DescribeConfigs
-  AlterConfigs IdempotentWrite CreateTokens DescribeTokens TwoPhaseCommit`.split(/\s+/);
-
-/** @param {HTMLElement} view */
-function aclsView(view) {
-  const [prefixed, allow] = [4, 3];
-  /** @type {Record<string, (acl: Decoded) => Content>} */
-  const columns = {
-    Principal: a => a.principal,
-    Permission: a => (a.permission === allow ? badge('allow', 'good') : badge('deny', 'bad')),
-    Operation: a => operations[a.operation] ?? a.operation,
-    Resource: a => [a.resource, a.isPrefix && [' ', badge('prefix', 'note')]],
-    'Host.wide': a => a.host,
-  };
-  const list = listing('ACL', columns);
-  fill(view, clusterHeading('acls'), list.parts);
-  repeat(view, async () => {
-    const filter = { type: 1, pattern: 1, operation: 1, permission: 1 };
-    const response = await kafka('DescribeAcls', filter).catch(error => {
-      if (!error.message.startsWith('SECURITY_DISABLED')) throw error;
-    });
-    if (!response) {
-      const reason = 'This cluster has no authorizer, so every client may do everything.';
-      return redraw(view, clusterHeading('acls'), el('p.empty', reason));
-    }
-    const rows = [];
-    for (const { type, name, pattern, acls } of response.resources) {
-      const resource = `${resourceTypes[type] ?? type} ${name}`;
-      for (const acl of acls) {
-        const isPrefix = pattern === prefixed;
-        rows.push({ ...acl, resource, isPrefix, name: `${acl.principal} ${resource}` });
-      }
-    }
-    await list.update(rows.sort((a, b) => compare(a.name, b.name) || a.operation - b.operation));
   });
 }

@@ -30,8 +30,8 @@ function destination(typed) {
   };
 }
 
-/** @param {string} name @param {Fields} values */
-async function planMove(name, { to, topic }) {
+/** @param {string} name @param {Fields} values @param {Partition} [only] */
+async function planMove(name, { to, topic }, only) {
   const target = destination(to);
   if (!target)
     throw Error(
@@ -40,7 +40,10 @@ async function planMove(name, { to, topic }) {
   const group = await loadGroup(name);
   if (group.state !== 'Empty')
     throw Error('The group has members. Stop its consumers first.');
-  const partitions = group.progress.filter(p => !topic || p.topic === topic);
+  const partitions = group.progress.filter(p =>
+    only ? idOf(p) === idOf(only) : !topic || p.topic === topic,
+  );
+  if (only && !partitions.length) throw Error(`The group has no offset in ${idOf(only)}.`);
   if (target.at != null) await addOffsets(partitions, 'atTime', target.at);
   return partitions.map(p => {
     const wanted = target.offset(p);
@@ -55,8 +58,9 @@ async function planMove(name, { to, topic }) {
 /**
  * The first Enter shows the plan. The second one commits exactly what was shown.
  * @param {Group} group
+ * @param {Partition} [only] The one partition to move.
  */
-function moveOffsets({ name, type, topics, coordinator }) {
+function moveOffsets({ name, type, topics, coordinator }, only) {
   const preview = el('div'),
     verb = el('span', 'Preview');
   /** @type {Move[]} */
@@ -85,22 +89,13 @@ function moveOffsets({ name, type, topics, coordinator }) {
           `${topic}:${topics.find(t => t.name === topic).partitions.map(p => p.index)}`,
         ];
   const content = offer(
-    `Move offsets of ${name}`,
+    only ? `Move ${name} in ${idOf(only)}` : `Move offsets of ${name}`,
     verb,
     [
       field('To', 'to', {
         placeholder: 'earliest, latest, 1200, -100, 2026-05-01T10:30:00Z',
       }),
-      el(
-        'label',
-        'Topic',
-        el(
-          'select',
-          { name: 'topic' },
-          new Option('All', ''),
-          topics.map(t => new Option(t.name)),
-        ),
-      ),
+      !only && choice('Topic', 'topic', [['All', ''], ...topics.map(t => [t.name])]),
       preview,
     ],
     v =>
@@ -108,13 +103,13 @@ function moveOffsets({ name, type, topics, coordinator }) {
         'group',
         'reset-offsets',
         named('group', name),
-        scope(v.topic),
+        only ? valued('--topic', `${only.topic}:${only.index}`) : scope(v.topic),
         destination(v.to)?.words ?? [],
         '--execute',
       ),
     async v => {
       if (!plan) {
-        const fresh = await planMove(name, v),
+        const fresh = await planMove(name, v, only),
           now = valuesOf(content);
         if (now.to === v.to && now.topic === v.topic) showPlan(fresh);
         return null;

@@ -1,13 +1,15 @@
 // Kafka's encoding of the requests that the page sends.
 
 const utf8 = new TextDecoder();
+// A name that begins with a byte-order mark is another name than the one without it.
+const exactUTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-// A layout is a number's size in bytes, text, blob, [element] or {field: layout}.
+// A layout is a number's size in bytes, f64, text, blob, [element] or {field: layout}.
 // In a response, {orNull: layout} is a structure that may be null, and a field of the layout
 // `apusNumber` is the 64-bit number in Apus's tagged field, if there is one.
 // `apusGaps` asks for skipped offsets, or lists them.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
-const [i8, i16, i32, i64, text, blob] = [1, 2, 4, 8, 'text', 'blob'];
+const [i8, i16, i32, i64, f64, text, blob] = [1, 2, 4, 8, 'f64', 'text', 'blob'];
 const [apusNumber, apusTag] = ['apusNumber', 0x4150];
 const [apusGaps, gapsTag] = ['apusGaps', 0x4152];
 /** @param {object} fields */
@@ -23,6 +25,9 @@ const roles = { active: tasks, standby: tasks, warmup: tasks };
 const pairs = [{ key: text, value: text }];
 const ownTopics = [{ name: text, partitions: i32, replicas: i16, settings: pairs }];
 const taskOffsets = [{ subtopology: text, partition: i32, offset: i64 }];
+const binding = { type: i8, name: text, pattern: i8, principal: text, host: text,
+  operation: i8, permission: i8 };
+const entity = [{ type: text, name: text }];
 
 const voter = { id: i32, diskHigh: i64, diskLow: i64, end: i64, fetched: i64, caughtUp: i64 };
 
@@ -77,9 +82,12 @@ const apis = {
     topics: perPartition({ ...outcome, leader: i32, epoch: i32, committed: i64,
       voters: [voter], observers: [voter] }),
     nodes: [{ id: i32, listeners: [{ name: text, host: text, port: i16 }] }] }],
-  DescribeAcls: [2, { type: i8, name: text, pattern: i8, principal: text, host: text,
-    operation: i8, permission: i8 }, { ...outcome, resources: [{ type: i8, name: text, pattern: i8,
-      acls: [{ principal: text, host: text, operation: i8, permission: i8 }] }] }],
+  DescribeAcls: [2, binding, { ...outcome, resources: [{ type: i8, name: text, pattern: i8,
+    acls: [{ principal: text, host: text, operation: i8, permission: i8 }] }] }],
+  DescribeClientQuotas: [1, { filters: [{}], strict: i8 },
+    { ...outcome, entries: [{ entity, values: [{ key: text, value: f64 }] }] }],
+  DescribeUserScramCredentials: [0, { users: [{}] }, { ...outcome,
+    results: [{ name: text, ...outcome, credentials: [{ mechanism: i8, iterations: i32 }] }] }],
   ListTransactions: [0, { states: [text], producers: [i64] },
     { error: i16, unknown: [text], transactions: [{ name: text, producer: i64, state: text }] }],
   DescribeTransactions: [0, { names: [text] }, { transactions: [{
@@ -104,6 +112,15 @@ const apis = {
   AlterShareGroupOffsets: [0, { group: text, topics: perPartition({ offset: i64 }) },
     { ...outcome, topics: withID(outcome) }],
   DeleteGroups: [2, { names: [text] }, { results: [{ name: text, error: i16 }] }],
+  CreateAcls: [2, { acls: [binding] }, { results: [outcome] }],
+  DeleteAcls: [2, { filters: [binding] },
+    { results: [{ ...outcome, matches: [{ ...outcome, ...binding }] }] }],
+  AlterClientQuotas: [1,
+    { entries: [{ entity, changes: [{ key: text, value: f64, remove: i8 }] }], dryRun: i8 },
+    { results: [{ ...outcome, entity }] }],
+  AlterUserScramCredentials: [0, { deletions: [{ name: text, mechanism: i8 }],
+    upsertions: [{ name: text, mechanism: i8, iterations: i32, salt: blob, salted: blob }] },
+    { results: [{ name: text, ...outcome }] }],
 };
 
 /**
@@ -117,9 +134,13 @@ function encode(layout, value, out) {
     const number = BigInt(value ?? 0);
     if (BigInt.asIntN(8 * layout, number) !== number) throw Error(`${value} is too large.`);
     for (let byte = layout; byte--;) out.push(Number(number >> BigInt(8 * byte) & 255n));
+  } else if (layout === f64) {
+    const view = new DataView(new ArrayBuffer(8));
+    view.setFloat64(0, value ?? 0);
+    out.push(...new Uint8Array(view.buffer));
   } else if (value == null) {
     out.push(0);
-  } else if (layout === text || Array.isArray(layout)) {
+  } else if (layout === text || layout === blob || Array.isArray(layout)) {
     const items = layout === text ? new TextEncoder().encode(value) : value;
     encodeVarint(items.length + 1, out);
     for (const item of items) {
@@ -161,11 +182,12 @@ function decode(whole, buffer) {
       case i16: return view.getInt16(take(2));
       case i32: return view.getInt32(take(4));
       case i64: return view.getBigInt64(take(8));
+      case f64: return view.getFloat64(take(8));
       case text: case blob: {
         const length = varint() - 1;
         if (length < 0) return null;
         const bytes = new Uint8Array(buffer, take(length), length);
-        return layout === text ? utf8.decode(bytes) : bytes;
+        return layout === text ? exactUTF8.decode(bytes) : bytes;
       }
     }
     if (Array.isArray(layout)) {

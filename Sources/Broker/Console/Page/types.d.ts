@@ -219,6 +219,33 @@ interface Finding {
   topics: string[];
 }
 
+/** An ACL, with Kafka's codes. The name is that of its resource. */
+interface ACL {
+  type: number;
+  name: string;
+  pattern: number;
+  principal: string;
+  host: string;
+  operation: number;
+  permission: number;
+}
+
+/** A user with SCRAM credentials. */
+interface User {
+  name: string;
+  credentials: { mechanism: number; iterations: number }[];
+}
+
+/** Whom a quota applies to. A null name stands for the default. */
+type QuotaEntity = { type: string; name: string | null }[];
+
+interface Quota {
+  name: string;
+  entity: QuotaEntity;
+  key: string;
+  value: number;
+}
+
 /** One thing that a request has changed. What does not apply is missing. */
 interface AuditChange {
   action: string;
