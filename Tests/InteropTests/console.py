@@ -399,7 +399,7 @@ SCENARIOS = {
     a_topic_is_created_written_changed_and_deleted: ([1, 3], WRITABLE),
     names_stay_text_in_the_page_and_in_its_shell_lines: ([1], WRITABLE),
     a_password_is_asked_for: ([1], {"console.password": "open-sesame"}),
-    a_lost_broker_comes_first: ([3], {}),
+    a_lost_broker_comes_first: ([3], {"default.replication.factor": 1}),
     acls_apply_on_every_broker_over_https: ([3], CLOSED),
     connections_are_bounded: ([1], {}),
     five_thousand_topics_are_listed: ([1], {}),
