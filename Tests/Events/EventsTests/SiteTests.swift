@@ -16,6 +16,22 @@ struct SiteTests {
         func write(_ level: LogLevel, _ line: String) {}
     }
 
+    /// A node aborts a shape's open transactions soon after it has coordinators. That must not happen between two reads.
+    private func aborted(_ models: [PartitionModel], in log: EventLog) async throws
+        -> [PartitionModel]
+    {
+        var settled = models
+        for (place, model) in models.enumerated() where model.openTransaction != nil {
+            try await log.transform(raw(LogShape.topic), as: "first", until: .end) { _, _ in }
+            try await eventually {
+                try await log.backend.offsets(of: LogShape.topic, at: .latest)[model.index]
+                    > model.end
+            }
+            settled[place].openTransaction = nil
+        }
+        return settled
+    }
+
     @Test(
         "every way of reading finds every shape of log as a plain model has it",
         arguments: Backend.allCases, seeds)
@@ -23,7 +39,6 @@ struct SiteTests {
         let (shape, site) = (try LogShape(seed: seed), Site())
         try shape.write(to: site.data, world: .posix(log: Silence()))
         let topic = raw(LogShape.topic)
-        let expected = shape.partitions.flatMap { $0.model.records() }
         func sorted(_ records: [LogRecord]) -> [LogRecord] {
             records.sorted { ($0.partition, $0.offset) < ($1.partition, $1.offset) }
         }
@@ -32,6 +47,9 @@ struct SiteTests {
         }
         try await site.open(backend) { rig in
             let log = rig.log
+            var models = shape.partitions.map(\.model)
+            if backend != .store { models = try await aborted(models, in: log) }
+            let expected = models.flatMap { $0.records() }
             #expect(try await log.read(topic, until: .end, all) == expected)
             #expect(
                 try await log.read(topic, from: .time(LogShape.timestamp(of: 5)), until: .end, all)
@@ -62,8 +80,8 @@ struct SiteTests {
             // A key of a shape can be in several partitions, and then any of them may win.
             let table = try await log.table(topic)
             for key in LogShape.keys {
-                let newest = shape.partitions.compactMap {
-                    $0.model.records().last { $0.key?.string == key }
+                let newest = models.compactMap {
+                    $0.records().last { $0.key?.string == key }
                 }
                 let found: RecordBytes? = table[key] ?? nil
                 #expect(newest.isEmpty ? found == nil : newest.contains { $0.value == found })
