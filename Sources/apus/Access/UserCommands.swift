@@ -131,8 +131,8 @@ struct UserDelete: ClusterCommand {
     static let help = """
         usage: apus user delete USER [--mechanism NAME] [--execute]
 
-        Shows a user's credentials; --execute deletes them. The user's ACLs, quotas and
-        open connections stay.
+        Shows a user's credentials; --execute deletes them. The user's ACLs and quotas
+        stay. Apus closes the connections that logged in with them.
 
           $ apus user delete alice --execute
 
