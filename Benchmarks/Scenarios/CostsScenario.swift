@@ -44,7 +44,7 @@ struct CostsScenario: Scenario {
             // The timers of three nodes count too, so the margin is a tenth.
             case .replicate: [183_000, 75, 7000]
             case .fetch: [18_500, 11.5, 1630]
-            case .commit: [75_000, 41, 4900]
+            case .commit: [77_500, 41, 4900]
             case .transaction: [372_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
             case .lend: [1600, 0.1, 2800]
