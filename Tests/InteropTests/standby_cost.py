@@ -196,13 +196,14 @@ def measure_points(options: argparse.Namespace, source: Cluster, distant: str, f
             f"99 % within {times[len(times) * 99 // 100]:.1f} ms, most {times[-1]:.1f} ms"
         )
 
-    report("without a standby", [])
     with Broker(options.brokerd, folder / "standby-wide") as standby:
         shell = Apus(options.apus, standby.address)
         shell.run("standby", "start", "--source", distant, "--topic", "wide-*")
         shell.run("standby", "status", "--wait-current", "--timeout", "5m", seconds=300)
         report("with a standby", [standby])
         print(f"lag: {shell.objects('standby', 'status')[0]['lagMs']} ms")
+    # Afterwards, because the source is busy for a while with its new topics.
+    report("without a standby", [])
 
 
 def main() -> None:
