@@ -87,6 +87,7 @@ extension APIKey {
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let unregisterController = APIKey(rawValue: 94)
+    package static let writeAuditEvents = APIKey(rawValue: 115)
     package static let manageStandby = APIKey(rawValue: 117)
     package static let standbyTask = APIKey(rawValue: 118)
     package static let alterStandby = APIKey(rawValue: 119)
@@ -365,6 +366,9 @@ extension APIDescription {
         APIDescription(
             UnregisterControllerRequest.self, name: "UnregisterController",
             listeners: [.broker, .controller]),
+        APIDescription(
+            WriteAuditEventsRequest.self, name: "WriteAuditEvents",
+            listeners: [.broker]),
         APIDescription(
             ManageStandbyRequest.self, name: "ManageStandby",
             listeners: [.broker]),

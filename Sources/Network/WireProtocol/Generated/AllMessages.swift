@@ -174,6 +174,8 @@ package enum AllMessages {
         ("DeleteShareGroupOffsetsResponse", DeleteShareGroupOffsetsResponse.self),
         ("UnregisterControllerRequest", UnregisterControllerRequest.self),
         ("UnregisterControllerResponse", UnregisterControllerResponse.self),
+        ("WriteAuditEventsRequest", WriteAuditEventsRequest.self),
+        ("WriteAuditEventsResponse", WriteAuditEventsResponse.self),
         ("ManageStandbyRequest", ManageStandbyRequest.self),
         ("ManageStandbyResponse", ManageStandbyResponse.self),
         ("StandbyTaskRequest", StandbyTaskRequest.self),
