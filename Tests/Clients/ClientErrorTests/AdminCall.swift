@@ -114,6 +114,7 @@ struct AdminCall: Sendable {
 
     private static let nodes = [
         AdminCall(.describeCluster) { _ = try await $0.brokers() },
+        AdminCall(.describeClientLoad) { try check(await $0.clientLoads().failures) },
         AdminCall(.describeLogDirs) { try check(await $0.logDirectories().failures) },
         AdminCall(.listConfigResources) { _ = try await $0.clientMetricsSubscriptions() },
         AdminCall(.manageArchive) { try check(await $0.archiveReports().failures) },

@@ -28,6 +28,7 @@ extension ModelLog {
         case .addRaftVoter: make { $0.errorCode = codes.whole } as AddRaftVoterResponse
         case .removeRaftVoter: make { $0.errorCode = codes.whole } as RemoveRaftVoterResponse
         case .describeLogDirs: make { $0.errorCode = codes.whole } as DescribeLogDirsResponse
+        case .describeClientLoad: make { $0.errorCode = codes.whole } as DescribeClientLoadResponse
         case .listConfigResources:
             make { $0.errorCode = codes.whole } as ListConfigResourcesResponse
         case .describeClientQuotas:

@@ -88,6 +88,7 @@ extension APIKey {
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let unregisterController = APIKey(rawValue: 94)
     package static let writeAuditEvents = APIKey(rawValue: 115)
+    package static let describeClientLoad = APIKey(rawValue: 116)
     package static let manageStandby = APIKey(rawValue: 117)
     package static let standbyTask = APIKey(rawValue: 118)
     package static let alterStandby = APIKey(rawValue: 119)
@@ -368,6 +369,9 @@ extension APIDescription {
             listeners: [.broker, .controller]),
         APIDescription(
             WriteAuditEventsRequest.self, name: "WriteAuditEvents",
+            listeners: [.broker]),
+        APIDescription(
+            DescribeClientLoadRequest.self, name: "DescribeClientLoad",
             listeners: [.broker]),
         APIDescription(
             ManageStandbyRequest.self, name: "ManageStandby",

@@ -176,6 +176,8 @@ package enum AllMessages {
         ("UnregisterControllerResponse", UnregisterControllerResponse.self),
         ("WriteAuditEventsRequest", WriteAuditEventsRequest.self),
         ("WriteAuditEventsResponse", WriteAuditEventsResponse.self),
+        ("DescribeClientLoadRequest", DescribeClientLoadRequest.self),
+        ("DescribeClientLoadResponse", DescribeClientLoadResponse.self),
         ("ManageStandbyRequest", ManageStandbyRequest.self),
         ("ManageStandbyResponse", ManageStandbyResponse.self),
         ("StandbyTaskRequest", StandbyTaskRequest.self),
