@@ -9,12 +9,13 @@ package struct GroupTrouble: Sendable {
     /// Otherwise no record waits for it yet.
     package let isStalled: Bool
     package let reason: String
+    let keepsTooMany: Bool
 
     static func all(in response: ListGroupsResponse) -> [GroupTrouble] {
         response.troubles.map {
             GroupTrouble(
                 group: $0.groupId, deadLetterTopic: $0.deadLetterTopic, isStalled: $0.isStalled,
-                reason: $0.reason)
+                reason: $0.reason, keepsTooMany: $0.keepsTooMany)
         }
     }
 
@@ -32,9 +33,13 @@ package struct GroupTrouble: Sendable {
     package var sentence: String {
         let state = isStalled ? "is stalled" : "may stall at a record that fails"
         let step =
-            deadLetterTopic.isEmpty
-            ? "check the brokers that lead its topics and __share_group_state"
-            : "fix that topic, or unset the group's errors.deadletterqueue.topic.name"
+            if keepsTooMany {
+                "send them again or discard them with 'apus group resend', or give the group a dead-letter topic"
+            } else if deadLetterTopic.isEmpty {
+                "check the brokers that lead its topics and __share_group_state"
+            } else {
+                "fix that topic, or unset the group's errors.deadletterqueue.topic.name"
+            }
         return "share group \"\(group)\" \(state): \(reason); \(step)"
     }
 

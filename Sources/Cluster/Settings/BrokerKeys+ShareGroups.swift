@@ -47,7 +47,7 @@ extension ConfigurationKey {
             "The maximum for a group's share.record.lock.duration.ms."),
         .init(
             "group.share.delivery.count.limit", .int, default: "5", limit: .between(2, 10), .medium,
-            "The number of deliveries after which a record that nobody accepts is archived."),
+            "The number of deliveries after which a record that nobody accepts has failed."),
         .init(
             "group.share.min.delivery.count.limit", .int, default: "2", limit: .between(2, 5),
             .medium, "The minimum for a group's share.delivery.count.limit."),
@@ -69,6 +69,26 @@ extension ConfigurationKey {
             "group.share.max.partition.max.record.locks", .int, default: "4000",
             limit: .between(2000, 10_000), .medium,
             "The maximum for a group's share.partition.max.record.locks."),
+        .init(
+            "group.share.retry.backoff.ms", .int, default: "500", limit: .between(0, 86_400_000),
+            .medium,
+            """
+            Milliseconds that a record waits after its first release or expired lock; 0 for no \
+            waits. Apus only.
+            """),
+        .init(
+            "group.share.retry.backoff.multiplier", .int, default: "3", limit: .between(1, 100),
+            .medium, "The factor by which a record's wait grows with each delivery. Apus only."),
+        .init(
+            "group.share.retry.backoff.max.ms", .int, default: "60000",
+            limit: .between(0, 86_400_000), .medium,
+            "The longest wait in milliseconds between two deliveries of a record. Apus only."),
+        .init(
+            "group.share.keep.failed.records", .boolean, default: "true", .medium,
+            """
+            Whether a group without a dead-letter topic keeps a record that reaches the delivery \
+            limit. Apus only; Kafka drops it.
+            """),
         .init(
             "group.share.max.size", .int, default: "200", limit: .between(1, 1000), .medium,
             "The maximum number of members in a share group."),
@@ -153,6 +173,10 @@ extension ShareGroupSettings {
         lockDuration = values.int32("group.share.record.lock.duration.ms")
         deliveryLimit = Int16(clamping: values.int("group.share.delivery.count.limit"))
         maximumLocks = values.int32("group.share.partition.max.record.locks")
+        firstBackoff = values.int32("group.share.retry.backoff.ms")
+        backoffMultiplier = values.int32("group.share.retry.backoff.multiplier")
+        longestBackoff = values.int32("group.share.retry.backoff.max.ms")
+        keepsFailedRecords = values.bool("group.share.keep.failed.records")
         deadLetterPrefix = values.string("errors.deadletterqueue.topic.name.prefix")
         createsDeadLetterTopics = values.bool("errors.deadletterqueue.auto.create.topics.enable")
     }

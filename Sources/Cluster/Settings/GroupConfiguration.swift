@@ -81,7 +81,7 @@ extension ConfigurationKey {
     private static let ownShareKeys: [ConfigurationKey] = [
         share(
             .copiesDeadLetters, .boolean, default: "false",
-            "Whether a dead letter has the key and the value of its record."),
+            "Whether a dead letter has the key, the value and the headers of its record."),
         share(
             .deadLetterTopic, .string, default: "",
             """
@@ -97,7 +97,7 @@ extension ConfigurationKey {
             """),
         bounded(
             .deliveryLimit, limit: .between(2, 25),
-            "The number of deliveries after which a record is archived."),
+            "The number of deliveries after which a record has failed."),
         bounded(.heartbeatInterval, "Milliseconds between a member's heartbeats."),
         share(
             .isolationLevel, .string, default: "read_committed",
@@ -113,7 +113,26 @@ extension ConfigurationKey {
             "Whether members may renew the lock of a record."),
         bounded(
             .sessionTimeout, "Milliseconds without a heartbeat after which a member is removed."),
+        unbounded(
+            .firstBackoff,
+            "Milliseconds that a record waits after its first release or expired lock; 0 for no waits."
+        ),
+        unbounded(
+            .backoffMultiplier, "The factor by which a record's wait grows with each delivery."),
+        unbounded(
+            .longestBackoff, "The longest wait in milliseconds between two deliveries of a record."),
+        unbounded(
+            .keepsFailedRecords,
+            "Whether a record that reaches the delivery limit is kept if there is no dead-letter topic."
+        ),
     ]
+
+    private static func unbounded(
+        _ setting: ShareGroupSettings.OwnSetting, _ documentation: String
+    ) -> ConfigurationKey {
+        inheriting(
+            setting.rawValue, from: "group.\(setting.rawValue)", "\(documentation) \(apusMark).")
+    }
 
     private static func share(
         _ setting: ShareGroupSettings.OwnSetting, _ kind: Kind, default text: String,

@@ -9,9 +9,13 @@ package struct ValidationSettings {
     package let maxMessageBytes: Int
     package let validatesRecords: Bool
     package let compacts: Bool
+    /// Whether retention goes by the times that producers give.
+    package let agesFromTimestamp: Bool
     package let timestampType: TopicConfiguration.TimestampType
     package let timestampBeforeMaxMilliseconds: Int64
     package let timestampAfterMaxMilliseconds: Int64
+    /// Milliseconds after which records are deleted; negative for never.
+    package let lifetime: Int64
     package let compression: TopicConfiguration.Compression
 
     package init(_ topic: borrowing TopicConfiguration) {
@@ -21,6 +25,8 @@ package struct ValidationSettings {
         timestampType = topic.timestampType
         timestampBeforeMaxMilliseconds = topic.timestampBeforeMaxMilliseconds
         timestampAfterMaxMilliseconds = topic.timestampAfterMaxMilliseconds
+        agesFromTimestamp = !topic.agesFromArrival
+        lifetime = topic.deletes ? topic.retentionMilliseconds : -1
         compression = topic.compression
     }
 }

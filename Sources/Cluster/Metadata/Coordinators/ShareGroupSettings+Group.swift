@@ -10,6 +10,10 @@ extension ShareGroupSettings {
         case lockDuration = "share.record.lock.duration.ms"
         case deliveryLimit = "share.delivery.count.limit"
         case maximumLocks = "share.partition.max.record.locks"
+        case firstBackoff = "share.retry.backoff.ms"
+        case backoffMultiplier = "share.retry.backoff.multiplier"
+        case longestBackoff = "share.retry.backoff.max.ms"
+        case keepsFailedRecords = "share.keep.failed.records"
         case offsetReset = "share.auto.offset.reset"
         case isolationLevel = "share.isolation.level"
         case allowsRenewal = "share.renew.acknowledge.enable"
@@ -42,6 +46,10 @@ extension ShareGroupSettings {
         case .lockDuration: lockDuration = number(1000...3_600_000) ?? lockDuration
         case .deliveryLimit: deliveryLimit = number(2...25).map { Int16($0) } ?? deliveryLimit
         case .maximumLocks: maximumLocks = number(100...10_000) ?? maximumLocks
+        case .firstBackoff: firstBackoff = number(0...86_400_000) ?? firstBackoff
+        case .backoffMultiplier: backoffMultiplier = number(1...100) ?? backoffMultiplier
+        case .longestBackoff: longestBackoff = number(0...86_400_000) ?? longestBackoff
+        case .keepsFailedRecords: keepsFailedRecords = text.lowercased() != "false"
         case .offsetReset: offsetReset = OffsetReset(text) ?? offsetReset
         case .isolationLevel: readsCommitted = text != "read_uncommitted"
         case .allowsRenewal: allowsRenewal = text.lowercased() != "false"

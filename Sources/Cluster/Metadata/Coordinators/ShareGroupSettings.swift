@@ -16,6 +16,14 @@ package struct ShareGroupSettings: Equatable, Sendable {
     package var deliveryLimit: Int16 = 5
     /// `group.share.partition.max.record.locks`
     package var maximumLocks: Int32 = 2_000
+    /// `group.share.retry.backoff.ms`; 0 turns backoff off.
+    package var firstBackoff: Int32 = 500
+    /// `group.share.retry.backoff.multiplier`
+    package var backoffMultiplier: Int32 = 3
+    /// `group.share.retry.backoff.max.ms`
+    package var longestBackoff: Int32 = 60_000
+    /// `group.share.keep.failed.records`
+    package var keepsFailedRecords = true
     /// `errors.deadletterqueue.topic.name.prefix`
     package var deadLetterPrefix = "dlq."
     /// `errors.deadletterqueue.auto.create.topics.enable`
@@ -42,4 +50,13 @@ package struct ShareGroupSettings: Equatable, Sendable {
     }
 
     package init() {}
+
+    /// How long a record waits after so many deliveries.
+    package func backoff(afterDeliveries count: Int16) -> Int64 {
+        var wait = Int64(firstBackoff)
+        for _ in 1..<max(min(count, 32), 1) where wait < longestBackoff {
+            wait *= Int64(backoffMultiplier)
+        }
+        return min(wait, Int64(longestBackoff))
+    }
 }

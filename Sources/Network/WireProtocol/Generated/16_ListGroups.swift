@@ -160,6 +160,8 @@ package struct ListGroupsResponse: ResponseMessage {
         package var deadLetterTopic: String = ""
         package var isStalled: Bool = false
         package var reason: String = ""
+        /// It has kept as many records as it can.
+        package var keepsTooMany: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -169,7 +171,13 @@ package struct ListGroupsResponse: ResponseMessage {
             deadLetterTopic = try reader.readString(compact: true)
             isStalled = try reader.readBool()
             reason = try reader.readString(compact: true)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 0: keepsTooMany = try reader.readBool()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -177,7 +185,13 @@ package struct ListGroupsResponse: ResponseMessage {
             writer.write(string: deadLetterTopic, compact: true)
             writer.write(isStalled)
             writer.write(string: reason, compact: true)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if keepsTooMany {
+                var field = ByteWriter(capacity: 64)
+                field.write(keepsTooMany)
+                tags.add(0, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }

@@ -58,6 +58,11 @@ package struct WriteShareGroupStateRequest: RequestMessage {
         package var startOffset: Int64 = 0
         package var deliveryCompleteCount: Int32 = -1
         package var stateBatches: [StateBatch] = []
+        /// An extension of Apus: orders a leader's writes once it has stored due spans.
+        package var sequence: Int64 = 0
+        /// An extension of Apus: offsets among which records wait for their due times. To Kafka all
+        /// of them are available.
+        package var dueSpans: [DueSpan] = []
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -72,7 +77,15 @@ package struct WriteShareGroupStateRequest: RequestMessage {
             }
             stateBatches = try reader.readArray(
                 of: StateBatch.self, compact: true, version: version)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: sequence = try reader.readInt64()
+                case 10001: dueSpans = try reader.readArray(
+                    of: DueSpan.self, compact: true, version: version)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -84,7 +97,18 @@ package struct WriteShareGroupStateRequest: RequestMessage {
                 writer.write(deliveryCompleteCount)
             }
             writer.write(array: stateBatches, compact: true, version: version)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if sequence != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(sequence)
+                tags.add(10000, field.finish())
+            }
+            if !dueSpans.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(array: dueSpans, compact: true, version: version)
+                tags.add(10001, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 
@@ -93,6 +117,8 @@ package struct WriteShareGroupStateRequest: RequestMessage {
         package var lastOffset: Int64 = 0
         package var deliveryState: Int8 = 0
         package var deliveryCount: Int16 = 0
+        /// An extension of Apus: when available records may be delivered again. Kafka ignores it.
+        package var notBefore: Int64 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -102,7 +128,13 @@ package struct WriteShareGroupStateRequest: RequestMessage {
             lastOffset = try reader.readInt64()
             deliveryState = try reader.readInt8()
             deliveryCount = try reader.readInt16()
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: notBefore = try reader.readInt64()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -110,6 +142,41 @@ package struct WriteShareGroupStateRequest: RequestMessage {
             writer.write(lastOffset)
             writer.write(deliveryState)
             writer.write(deliveryCount)
+            var tags = TagWriter(unknownTaggedFields)
+            if notBefore != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(notBefore)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
+        }
+    }
+
+    package struct DueSpan: WireMessage {
+        package var firstOffset: Int64 = 0
+        package var lastOffset: Int64 = 0
+        package var passedTime: Int64 = 0
+        package var nextTime: Int64 = 0
+        package var count: Int64 = 0
+        package var unknownTaggedFields: [TaggedField] = []
+
+        package init() {}
+
+        package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
+            firstOffset = try reader.readInt64()
+            lastOffset = try reader.readInt64()
+            passedTime = try reader.readInt64()
+            nextTime = try reader.readInt64()
+            count = try reader.readInt64()
+            unknownTaggedFields = try reader.readTaggedFields()
+        }
+
+        package func encode(into writer: inout ByteWriter, version: Int16) {
+            writer.write(firstOffset)
+            writer.write(lastOffset)
+            writer.write(passedTime)
+            writer.write(nextTime)
+            writer.write(count)
             writer.write(taggedFields: unknownTaggedFields)
         }
     }

@@ -167,6 +167,16 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
         package var leaderEpoch: Int32 = 0
         package var startOffset: Int64 = 0
         package var deliveryCompleteCount: Int32 = -1
+        /// An extension of Apus: the records that wait for a due time or a retry, and when the
+        /// first may be delivered.
+        package var waitingCount: Int64 = 0
+        package var nextTime: Int64 = -1
+        /// An extension of Apus: the records that are kept, and the first and last offsets of their
+        /// first ranges.
+        package var keptCount: Int64 = 0
+        package var keptOffsets: [Int64] = []
+        /// An extension of Apus: the offsets from the start offset on that are not lag.
+        package var settledCount: Int64 = -1
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -181,7 +191,17 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
             if version >= 1 {
                 deliveryCompleteCount = try reader.readInt32()
             }
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: waitingCount = try reader.readInt64()
+                case 10001: nextTime = try reader.readInt64()
+                case 10002: keptCount = try reader.readInt64()
+                case 10003: keptOffsets = try reader.readIntegers(Int64.self, compact: true)
+                case 10004: settledCount = try reader.readInt64()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -194,7 +214,33 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
             if version >= 1 {
                 writer.write(deliveryCompleteCount)
             }
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if waitingCount != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(waitingCount)
+                tags.add(10000, field.finish())
+            }
+            if nextTime != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(nextTime)
+                tags.add(10001, field.finish())
+            }
+            if keptCount != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(keptCount)
+                tags.add(10002, field.finish())
+            }
+            if !keptOffsets.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(integers: keptOffsets, compact: true)
+                tags.add(10003, field.finish())
+            }
+            if settledCount != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(settledCount)
+                tags.add(10004, field.finish())
+            }
+            tags.finish(into: &writer)
         }
 
         package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {

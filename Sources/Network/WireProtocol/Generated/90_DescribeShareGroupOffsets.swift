@@ -175,6 +175,14 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
         package var lag: Int64 = -1
         package var errorCode: Int16 = 0
         package var errorMessage: String?
+        /// An extension of Apus: the records that wait for a due time or a retry, and when the
+        /// first may be delivered.
+        package var waitingCount: Int64 = 0
+        package var nextTime: Int64 = -1
+        /// An extension of Apus: the records that are kept, and the first and last offsets of their
+        /// first ranges.
+        package var keptCount: Int64 = 0
+        package var keptOffsets: [Int64] = []
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -188,7 +196,16 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
             }
             errorCode = try reader.readInt16()
             errorMessage = try reader.readString(nullable: true, compact: true)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: waitingCount = try reader.readInt64()
+                case 10001: nextTime = try reader.readInt64()
+                case 10002: keptCount = try reader.readInt64()
+                case 10003: keptOffsets = try reader.readIntegers(Int64.self, compact: true)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -200,7 +217,28 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
             }
             writer.write(errorCode)
             writer.write(string: errorMessage, nullable: true, compact: true)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if waitingCount != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(waitingCount)
+                tags.add(10000, field.finish())
+            }
+            if nextTime != -1 {
+                var field = ByteWriter(capacity: 64)
+                field.write(nextTime)
+                tags.add(10001, field.finish())
+            }
+            if keptCount != 0 {
+                var field = ByteWriter(capacity: 64)
+                field.write(keptCount)
+                tags.add(10002, field.finish())
+            }
+            if !keptOffsets.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(integers: keptOffsets, compact: true)
+                tags.add(10003, field.finish())
+            }
+            tags.finish(into: &writer)
         }
 
         package func forEachErrorCode(version: Int16, _ visit: (Int16) -> Void) {

@@ -87,6 +87,7 @@ extension APIKey {
     package static let alterShareGroupOffsets = APIKey(rawValue: 91)
     package static let deleteShareGroupOffsets = APIKey(rawValue: 92)
     package static let unregisterController = APIKey(rawValue: 94)
+    package static let resendShareRecords = APIKey(rawValue: 114)
     package static let writeAuditEvents = APIKey(rawValue: 115)
     package static let describeClientLoad = APIKey(rawValue: 116)
     package static let manageStandby = APIKey(rawValue: 117)
@@ -367,6 +368,9 @@ extension APIDescription {
         APIDescription(
             UnregisterControllerRequest.self, name: "UnregisterController",
             listeners: [.broker, .controller]),
+        APIDescription(
+            ResendShareRecordsRequest.self, name: "ResendShareRecords",
+            listeners: [.broker]),
         APIDescription(
             WriteAuditEventsRequest.self, name: "WriteAuditEvents",
             listeners: [.broker]),

@@ -174,6 +174,8 @@ package enum AllMessages {
         ("DeleteShareGroupOffsetsResponse", DeleteShareGroupOffsetsResponse.self),
         ("UnregisterControllerRequest", UnregisterControllerRequest.self),
         ("UnregisterControllerResponse", UnregisterControllerResponse.self),
+        ("ResendShareRecordsRequest", ResendShareRecordsRequest.self),
+        ("ResendShareRecordsResponse", ResendShareRecordsResponse.self),
         ("WriteAuditEventsRequest", WriteAuditEventsRequest.self),
         ("WriteAuditEventsResponse", WriteAuditEventsResponse.self),
         ("DescribeClientLoadRequest", DescribeClientLoadRequest.self),

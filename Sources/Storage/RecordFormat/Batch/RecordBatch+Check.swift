@@ -7,6 +7,11 @@ package struct RecordRules: Sendable {
     package var latest = Timestamp(.max)
     /// Whether each record must have a key, as in a compacted topic.
     package var requiresKeys = false
+    /// A due time may be at most `longestWait` milliseconds after `now`.
+    package var now = Timestamp(0)
+    package var longestWait = Int64.max
+    /// The wait counts from the record's timestamp if that is earlier, because retention does.
+    package var waitsFromTimestamp = false
 
     package init() {}
 
@@ -23,6 +28,17 @@ package struct RecordRules: Sendable {
         if requiresKeys, record.key.isNull { return .noKey }
         if allows(timestamp) { return nil }
         return .timestamp(timestamp, earliest: earliest, latest: latest)
+    }
+
+    @inline(never)
+    fileprivate func objection(to terms: QueueTerms, at timestamp: Timestamp)
+        -> RefusedRecord.Reason?
+    {
+        guard let due = terms.due else { return .unreadableDueTime }
+        let start = waitsFromTimestamp && timestamp > .none ? min(now, timestamp) : now
+        let (sum, overflow) = start.rawValue.addingReportingOverflow(longestWait)
+        let latest = max(Timestamp(overflow ? .max : sum), now)
+        return due <= latest ? nil : .dueTime(due, latest: latest)
     }
 }
 
@@ -55,7 +71,12 @@ extension RecordBatch {
                 let timestamp = Timestamp(base &+ record.timestampDelta)
                 if timestamp > summary.maxTimestamp { summary.maxTimestamp = timestamp }
                 if record.offsetDelta != index { summary.isNumbered = false }
-                guard let reason = rules.objection(to: record, at: timestamp) else { continue }
+                var objection = rules.objection(to: record, at: timestamp)
+                if record.mayHaveQueueHeaders, objection == nil {
+                    objection = rules.objection(
+                        to: unsafe QueueTerms(of: record, in: memory), at: timestamp)
+                }
+                guard let reason = objection else { continue }
                 // A small batch may unpack to millions of them.
                 if refused.count == RefusedRecord.mostNamed {
                     throw .refusedRecords(refused, areAll: false)

@@ -5,6 +5,8 @@ package struct RefusedRecord: Sendable, Equatable, CustomStringConvertible {
     package enum Reason: Sendable, Equatable {
         case noKey
         case timestamp(Timestamp, earliest: Timestamp, latest: Timestamp)
+        case unreadableDueTime
+        case dueTime(Timestamp, latest: Timestamp)
     }
 
     /// Of one batch no more are named.
@@ -23,6 +25,11 @@ package struct RefusedRecord: Sendable, Equatable, CustomStringConvertible {
         case .noKey: "record \(index) has no key"
         case .timestamp(let timestamp, let earliest, let latest):
             "record \(index) has the timestamp \(timestamp), \(earliest) to \(latest) expected"
+        case .unreadableDueTime:
+            "record \(index) has an apus-due-time that is not milliseconds since 1970 in decimal digits"
+        case .dueTime(let due, let latest):
+            "record \(index) is due at \(due), after \(latest): it may wait no longer than the "
+                + "topic's retention.ms, and 365 days at most"
         }
     }
 }

@@ -17,6 +17,8 @@ struct RecordFields {
     let value: RecordPlace.Field
     let headerCount: Int
     let headersStart: Int
+    /// Whether a header's name is as long as those of `QueueHeaders`.
+    let mayHaveQueueHeaders: Bool
     /// Where the next record begins.
     let end: Int
 
@@ -51,7 +53,13 @@ struct RecordFields {
         value = try reader.readField()
         headerCount = try Self.readHeaderCount(&reader, end: end)
         headersStart = reader.position
-        for _ in 0..<headerCount { _ = try Self.readHeader(&reader) }
+        var hasLength = false
+        for _ in 0..<headerCount {
+            if try Self.readHeader(&reader).name.count == QueueHeaders.nameLength {
+                hasLength = true
+            }
+        }
+        mayHaveQueueHeaders = hasLength
         guard reader.position == end else {
             throw DecodeError(
                 .invalid("record declares \(length) bytes, holds \(reader.position - start)"),

@@ -1,0 +1,84 @@
+package import ApusPrimitives
+
+/// The record headers that share groups obey. If a record repeats one, the last counts.
+package enum QueueHeaders {
+    /// Its value is a time in milliseconds since 1970, in decimal digits. No share group gets the record earlier.
+    package static let due = "apus-due-time"
+    /// Its value is the id of the only share group that gets the record.
+    package static let onlyFor = "apus-only-for"
+    /// The bytes of either name, by which most other headers are told apart.
+    @inline(__always) static var nameLength: Int { 13 }
+
+    /// The longest that a record may wait in any topic: 365 days, in milliseconds.
+    package static let longestWait: Int64 = 31_536_000_000
+
+    /// Whether this is the name of one of them.
+    package static func contains(_ name: Bytes) -> Bool {
+        name.count == nameLength && (name == Bytes(due) || name == Bytes(onlyFor))
+    }
+}
+
+/// What the `QueueHeaders` of one record say.
+struct QueueTerms {
+    /// `.none` without the header; nil if its value is not a time.
+    private(set) var due: Timestamp? = Timestamp.none
+    private(set) var onlyFor: Range<Int>?
+
+    /// - Parameter memory: in which `record` was read, so every field lies inside it.
+    @inline(never) init(of record: RecordFields, in memory: UnsafeRawBufferPointer) {
+        var reader = unsafe FieldReader(memory, from: record.headersStart)
+        for _ in 0..<record.headerCount {
+            guard let (field, value) = try? RecordFields.readHeader(&reader) else { return }
+            guard let name = field.range, name.count == QueueHeaders.nameLength else { continue }
+            if unsafe memory[name].elementsEqual(QueueHeaders.due.utf8) {
+                due = unsafe Self.time(value.range ?? 0..<0, in: memory)
+            } else if unsafe memory[name].elementsEqual(QueueHeaders.onlyFor.utf8) {
+                onlyFor = value.range
+            }
+        }
+    }
+
+    /// Eighteen digits cannot overflow. The range lies inside the memory.
+    private static func time(_ range: Range<Int>, in memory: UnsafeRawBufferPointer) -> Timestamp? {
+        guard (1...18).contains(range.count) else { return nil }
+        var time: Int64 = 0
+        for position in range {
+            let digit = unsafe memory[position] &- UInt8(ascii: "0")
+            if digit > 9 { return nil }
+            time = time * 10 + Int64(digit)
+        }
+        return Timestamp(time)
+    }
+}
+
+extension RecordBatch {
+    /// Visits the records that have a due time, and those that are only for another share group, in order.
+    /// A due time that cannot be read counts as none.
+    ///
+    /// - Parameters:
+    ///   - content: the batch's own.
+    ///   - visit: gets nil for a record that is not for `group`.
+    package func forEachDueTime(
+        in content: Bytes, for group: String, _ visit: (Offset, Timestamp?) -> Void
+    ) throws(BatchError) {
+        // The reader checks each field against the memory, which does not outlive the closure.
+        try unsafe content.withUnsafeBytes { memory throws(BatchError) in
+            var reader = unsafe FieldReader(memory)
+            var lastDelta = -1
+            for index in 0..<max(Int(header.recordCount), 0) {
+                let record = try RecordFields(of: index, from: &reader)
+                guard record.mayHaveQueueHeaders, record.offsetDelta > lastDelta,
+                    record.offsetDelta <= Int(header.lastOffsetDelta)
+                else { continue }
+                lastDelta = record.offsetDelta
+                let offset = header.baseOffset.advanced(by: Int64(lastDelta))
+                let terms = unsafe QueueTerms(of: record, in: memory)
+                if let name = terms.onlyFor, unsafe !memory[name].elementsEqual(group.utf8) {
+                    visit(offset, nil)
+                } else if let due = terms.due, due != .none {
+                    visit(offset, due)
+                }
+            }
+        }
+    }
+}
