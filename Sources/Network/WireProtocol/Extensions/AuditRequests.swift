@@ -4,7 +4,11 @@ extension WriteAuditEventsRequest {
     package init(_ lines: [Bytes], gatewayTopic: String? = nil) {
         self.init()
         self.gatewayTopic = gatewayTopic
-        events = lines.messages { $0.line = $1 }
+        events = lines.map { line in
+            var event = Event()
+            event.line = line
+            return event
+        }
     }
 }
 
