@@ -1,5 +1,6 @@
 package import ApusBalancing
 package import ApusClient
+internal import ApusMetadata
 package import ApusPrimitives
 
 /// Which partitions get other replicas, and which: nothing is done by it.
@@ -59,7 +60,7 @@ package struct ReassignmentPlan {
             }
             if wish.drained.contains(id) { layout.brokers[index].state = .leaving }
         }
-        let meant = Set(partitions)
+        let (meant, open) = (Set(partitions), layout.brokers.count { $0.state == .open })
         var counts: [TopicPartition: Int] = [:]
         for (place, topic) in layout.topics.enumerated() {
             layout.topics[place].partitions = topic.partitions.map { partition in
@@ -69,13 +70,15 @@ package struct ReassignmentPlan {
                     meant.contains(id)
                     && (wish.drained.isEmpty || !wish.drained.isDisjoint(with: partition.replicas))
                 partition.replicaCount = wish.count ?? partition.replicaCount
+                if Self.shrinks(id), !wish.drained.isEmpty, wish.count == nil, open > 0 {
+                    partition.replicaCount = min(partition.replicaCount, open)
+                }
                 counts[id] = partition.replicaCount
                 return partition
             }
         }
         let plan = wish.isEven ? BalancePlan(layout) : BalancePlan(layout, .replicas)
         if let id = plan.unplaced.first, let count = counts[id] {
-            let open = layout.brokers.count { $0.state == .open }
             throw .invalid(
                 "partition \(id) is to have \(count.counted("replica")), and "
                     + (open < count
@@ -90,6 +93,11 @@ package struct ReassignmentPlan {
                     bytes: move.added.total { _ in move.bytes })
             })
         mayResize = wish.count != nil
+    }
+
+    /// Nobody has chosen the audit topic's number of replicas, so it holds up no broker that leaves. It grows again by itself.
+    private static func shrinks(_ partition: TopicPartition) -> Bool {
+        TopicName.isAudit(partition.topic)
     }
 
     /// The reassignments in progress for these partitions, or with `cancels` the way back from them.
@@ -126,10 +134,16 @@ package struct ReassignmentPlan {
 
     /// Has the cluster begin it. Returns the partitions for which that was refused.
     package func start(_ session: any AdminSession) async throws -> [TopicPartition: ClientError] {
-        try await session.admin.reassign(
-            Dictionary(
-                steps.map { ($0.partition, cancels ? nil : $0.target) },
-                uniquingKeysWith: { first, _ in first }), mayResize: mayResize)
+        var failures: [TopicPartition: ClientError] = [:]
+        for resizes in [false, true] {
+            let part = steps.filter { resizes == (mayResize || Self.shrinks($0.partition)) }
+            if part.isEmpty { continue }
+            let targets = Dictionary(part.map { ($0.partition, cancels ? nil : $0.target) }) {
+                first, _ in first
+            }
+            failures.merge(try await session.admin.reassign(targets, mayResize: resizes)) { $1 }
+        }
+        return failures
     }
 }
 
