@@ -40,7 +40,7 @@ package final class StandbySeed {
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
             "group.consumer.min.session.timeout.ms=4000", "group.consumer.session.timeout.ms=4000",
             "group.consumer.min.heartbeat.interval.ms=500",
-            "group.consumer.heartbeat.interval.ms=500",
+            "group.consumer.heartbeat.interval.ms=500", "audit.topic.enable=true",
         ]
         let counts = (0..<2).map { _ in sabotage == .none && random.chance(5) ? 1 : 3 }
         scene = try ClusterScene(
@@ -66,6 +66,7 @@ package final class StandbySeed {
             for _ in 0..<random.below(8) { try suffer(on: random.chance(2) ? source : standby) }
             try promote(isPlanned: random.chance(3))
         }
+        for site in [source, standby] { try requireAudit(on: site) }
         var outcome = BrokerSeed.Outcome(of: scene, since: start, batches: ledger.handled.count)
         outcome.milestones = milestones
         return outcome
@@ -171,6 +172,20 @@ package final class StandbySeed {
         ledger.requirePrefix(source, of: standby, epochs: 0...highest)
         try scene.requireLegal()
         (ledger.isWriting, isSourceLost) = (true, false)
+    }
+
+    /// After all the faults, the event of a change still reaches the site's audit topic.
+    private func requireAudit(on site: StandbySite) throws(Violation) {
+        let name = "last-of-\(site.name)"
+        try heal()
+        try send(CreateTopicsRequest(name, partitions: 1), version: 5, to: site) {
+            [0, ErrorCode.topicAlreadyExists.rawValue].contains($0.topics.first?.errorCode)
+        }
+        try scene.within(Self.healing, "\(site.name) has the audit event of \(name)") {
+            site.log(TopicName.audit, 0).committedValues.contains {
+                $0.value.split(separator: "\"").contains(name[...])
+            }
+        }
     }
 
     private func checkPoint() {
