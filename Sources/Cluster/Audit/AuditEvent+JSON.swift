@@ -14,6 +14,7 @@ extension AuditEvent {
             ("request", .optional(request)), ("outcome", .string(outcome.rawValue)),
             ("count", .integer(count)), ("changes", .array(changes.map(\.json))),
         ]
+        if let via { members.append(("via", .string(via))) }
         if omittedCount > 0 { members.append(("omitted", .integer(omittedCount))) }
         return JSONValue.object(JSONMembers(members)).bytes(escaping: .ascii)
     }
@@ -32,6 +33,7 @@ extension AuditEvent {
         node = json["node"]?.int64.flatMap { Int32(exactly: $0) }
         sequence = json["sequence"]?.int64 ?? 0
         count = json["count"]?.int ?? 1
+        via = json["via"]?.text
         omittedCount = json["omitted"]?.int ?? 0
     }
 

@@ -28,12 +28,20 @@ package struct AuditEvent: Equatable, Sendable {
         }
     }
 
+    /// What stands for Kafka's name of an API in a gateway's events, and in the one that counts lost events.
+    package static let (registryRequest, connectRequest, lossRequest) = (
+        "SchemaRegistry", "Connect", "EventsLost"
+    )
+
     // `AuditTrail` sets these three. Together they tell events apart.
     package var time = Timestamp(0)
     /// nil for a gateway.
     package var node: Int32?
     /// Counts from 1 after each start of the process.
     package var sequence: Int64 = 0
+
+    /// The principal of the gateway that has reported it. A broker sets it, and vouches for nothing else in such an event.
+    package var via: String?
 
     package var client: Client
     /// Kafka's name of the API. nil for refusals that are only counted.
@@ -57,6 +65,16 @@ package struct AuditEvent: Equatable, Sendable {
     package init(_ request: String, of client: Client, _ changes: AuditChanges) {
         self.init(request, of: client, changes.outcome, changes.listed)
         omittedCount = changes.omittedCount
+    }
+
+    /// An event as a gateway has reported it; nil unless a gateway can have such a one.
+    package init?(line: Bytes, via gateway: String) {
+        let known = [nil, Self.registryRequest, Self.connectRequest, Self.lossRequest]
+        guard line.count <= 64 << 10, let event = AuditEvent(line: line), event.node == nil,
+            known.contains(event.request)
+        else { return nil }
+        self = event
+        via = gateway.clippedForAudit
     }
 
     /// - Parameter principal: nil unless that user exists. Any other name may be a password in the wrong field.

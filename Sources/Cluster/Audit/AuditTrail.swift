@@ -34,6 +34,9 @@ package final class AuditTrail: Sendable {
     /// Later events also go to `reader`.
     package func forward(to reader: Reader?) { state.withLock { $0.reader = reader } }
 
+    /// Gives the reader an event that another process has in its log.
+    package func passOn(_ event: AuditEvent) { state.withLock { $0.reader }?(event.line) }
+
     /// Anybody can make a request fail, so failures are gathered.
     package func record(_ event: AuditEvent) {
         if event.outcome == .failure { gather(event) } else { write(event) }

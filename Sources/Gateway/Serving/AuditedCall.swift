@@ -25,7 +25,7 @@ struct AuditedCall: Sendable {
         client = .init(
             principal: "\(principal ?? .anonymous)", address: caller.address,
             id: http.fields["user-agent"])
-        request = part == .registry ? "SchemaRegistry" : "Connect"
+        request = part == .registry ? AuditEvent.registryRequest : AuditEvent.connectRequest
         let found = part == .registry ? Self.ofRegistry(http, path) : Self.ofConnect(http, path)
         change = found.change
         isChange = !http.isReading && !found.isQuestion

@@ -12,6 +12,8 @@ final class GatewayServer: Sendable {
 
     /// How long requests that are under way may take at a stop.
     private static let stopMilliseconds: Int64 = 10_000
+    /// And the last audit events.
+    private static let lastReportMilliseconds: Int64 = 1000
     /// How many of the longest bodies may be in memory at once.
     private static let bodyCount = 16
 
@@ -28,6 +30,8 @@ final class GatewayServer: Sendable {
     private let tls: TLSContext?
     private let cluster: Cluster
     private let watchers = TaskSet(on: nil)
+    private let reporter: AuditReporter
+    private let reporting = TaskSet(on: nil)
 
     /// Binds all listeners, and then accepts connections.
     init(
@@ -86,6 +90,10 @@ final class GatewayServer: Sendable {
         sqlEndpoints = endpoints(of: .sql)
         connectEndpoints = endpoints(of: .connect)
         (listeners, self.serving, cluster) = (bound, serving, kafka.cluster)
+        reporter = AuditReporter(
+            audit, to: cluster,
+            topic: settings.hasRegistry ? settings.topic : settings.connect.catalog, log: world.log)
+        reporting.start { [reporter] in await reporter.run() }
 
         if let rights = serving.admission.rights { watchers.start { await rights.follow() } }
         watchers.start {
@@ -224,16 +232,23 @@ final class GatewayServer: Sendable {
     func stop() async {
         for listener in listeners { listener.close() }
         await serving.streamTasks.close()
-        let impatience = Task { [cluster, serving] in
-            await cluster.pause(milliseconds: Self.stopMilliseconds)
-            await serving.requestTasks.close()
-        }
-        await serving.requestTasks.wait()
-        impatience.cancel()
-        await impatience.value
+        await wait(for: serving.requestTasks, milliseconds: Self.stopMilliseconds)
         await watchers.close()
         await serving.admission.close()
         serving.audit.endPeriod()
+        reporter.finish()
+        await wait(for: reporting, milliseconds: Self.lastReportMilliseconds)
+    }
+
+    /// Cancels those that have not ended by then.
+    private func wait(for tasks: TaskSet, milliseconds: Int64) async {
+        let impatience = Task { [cluster] in
+            await cluster.pause(milliseconds: milliseconds)
+            await tasks.close()
+        }
+        await tasks.wait()
+        impatience.cancel()
+        await impatience.value
     }
 }
 

@@ -12,6 +12,7 @@ struct AuditPrinter {
         let node: Int32?
         let sequence: Int64
         let time: Int64
+        let via: ExactString?
     }
 
     private let session: ClusterSession
@@ -26,14 +27,15 @@ struct AuditPrinter {
     /// JSON has all of the event's changes.
     mutating func add(_ event: AuditEvent, showing changes: [AuditChange]) {
         let identity = Identity(
-            node: event.node, sequence: event.sequence, time: event.time.rawValue)
+            node: event.node, sequence: event.sequence, time: event.time.rawValue,
+            via: event.via?.exact)
         if recent.contains(identity) || earlier.contains(identity) { return }
         if recent.count == Self.recentLimit { earlier = exchange(&recent, with: []) }
         recent.insert(identity)
         if session.usesJSON { return session.output.write((event.line.text ?? "") + "\n") }
 
         let who = [
-            UTCTime.text(event.time), event.client.principal, event.client.address, event.client.id,
+            UTCTime.text(event.time), event.principalText, event.client.address, event.client.id,
             event.request,
         ]
         .map { $0 ?? "-" }
@@ -56,6 +58,12 @@ struct AuditPrinter {
             table.write(to: session.output)
         }
         session.output.flush()
+    }
+}
+
+extension AuditEvent {
+    fileprivate var principalText: String? {
+        via.map { "\(client.principal ?? "-") via \($0)" } ?? client.principal
     }
 }
 

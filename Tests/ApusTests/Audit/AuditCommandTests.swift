@@ -2,7 +2,7 @@ internal import ApusAudit
 internal import ApusBrokerHarness
 internal import ApusMetadata
 internal import ApusPrimitives
-internal import ApusRecordFormat
+internal import ApusTestSupport
 internal import ApusWireProtocol
 internal import Testing
 
@@ -98,7 +98,9 @@ internal import Testing
     @Test("a consumer's progress leaves no event, and each reset on its connection does")
     func resets() async throws {
         try await commit([[3], [4], [4], [0], [2], [1]])
-        #expect(try await desk.auditEvents().flatMap(\.changes).map(\.to) == ["3", "0", "1"])
+        let changes = try await desk.auditEvents().flatMap(\.changes)
+        #expect(changes.map(\.to) == ["3", "0", "1"])
+        #expect(changes.map(\.from) == ["1", "4", "2"])
     }
 
     @Test("a reader cannot fill the topic with commits")
@@ -182,45 +184,84 @@ internal import Testing
         #expect(try await desk.auditEvents().first?.request == "CreateTopics")
     }
 
-    @Test("the request by which brokers send events needs a node's client id and ClusterAction")
+    private func report(_ lines: [Bytes], from topic: String?, asBob: Bool) async throws
+        -> ErrorCode?
+    {
+        var settings = KafkaSettings(
+            desk.broker.addresses[(asBob ? Desk.Listener.saslPlain : .plain).rawValue])
+        if asBob {
+            settings.security = KafkaSecurity(tls: nil, login: .plain("bob", password: "hush"))
+        }
+        return try await withKafka(settings) { kafka in
+            let response = try await kafka.cluster.call(
+                WriteAuditEventsRequest(lines, gatewayTopic: topic), at: BrokerID(1),
+                for: ObjectIdentifier(kafka.cluster))
+            return ErrorCode(rawValue: response.errorCode)
+        }
+    }
+
+    @Test("only a node adds events as they are")
     func forgery() async throws {
         await desk("acl add --allow User:bob --operation all --topic *")
-        await desk("acl add --allow User:bob --operation describe --cluster")
+        await desk("acl add --allow User:bob --operation describe --operation alter --cluster")
         _ = try await desk.auditEvents()
-        var builder = RecordBatchBuilder()
-        builder.append(timestamp: Timestamp(0), key: nil, value: Bytes("forged"), headers: [])
-        let batch = try builder.build()
-        var request = ProduceRequest()
-        (request.acks, request.timeoutMs, request.transactionalId) = (-2, 60_000, nil)
-        request.topicData = [
-            .with {
-                ($0.name, $0.partitionData) = (
-                    "__apus_audit", [.with { $0.records = .bytes(batch) }]
-                )
-            }
-        ]
-        func send(as clientID: String, isBob: Bool) async throws -> Int16? {
-            var settings = KafkaSettings(
-                desk.broker.addresses[(isBob ? Desk.Listener.saslPlain : .plain).rawValue])
-            settings.clientID = clientID
-            if isBob {
-                settings.security = KafkaSecurity(tls: nil, login: .plain("bob", password: "hush"))
-            }
-            return try await withKafka(settings) { [request] kafka in
-                let connection = try await kafka.cluster.connection(
-                    to: BrokerID(1), by: kafka.cluster.deadline)
-                let response = try await connection.call(
-                    request, atMost: 12, by: kafka.cluster.deadline)
-                return response.responses.first?.partitionResponses.first?.errorCode
-            }
-        }
         #expect(
-            try await send(as: "apus-audit-2", isBob: true)
-                == ErrorCode.topicAuthorizationFailed.rawValue)
-        #expect(try await send(as: "mine", isBob: false) == ErrorCode.invalidRequiredAcks.rawValue)
+            try await report([Bytes("forged")], from: nil, asBob: true)
+                == .clusterAuthorizationFailed)
+        #expect(
+            try await report([Bytes("forged")], from: "_schemas", asBob: true) == .invalidRequest)
+        #expect(try await report([], from: nil, asBob: false) == .invalidRequest)
         #expect(await !desk("consume __apus_audit").contains("forged"))
-        #expect(try await send(as: "apus-audit-2", isBob: false) == 0)
+        #expect(try await report([Bytes("forged")], from: nil, asBob: false) == .noError)
         #expect(await desk("consume __apus_audit").contains("forged"))
         #expect(await desk.run("audit").errors.contains("is not an audit event"))
+    }
+
+    @Test(
+        "a gateway needs Write on its topic, reports only its own kinds of event, and is named in them"
+    )
+    func gateway() async throws {
+        func line(_ request: String) -> [Bytes] {
+            let alice = AuditEvent.Client(principal: "User:alice", address: "192.0.2.1", id: nil)
+            var event = AuditEvent(
+                request, of: alice, .success, [AuditChange("delete", "subject", "s")])
+            event.via = "User:root"
+            return [event.line]
+        }
+        await desk("acl add --allow User:bob --operation write --topic orders")
+        for topic in ["orders", "_schemas"] {
+            #expect(
+                try await report(line("SchemaRegistry"), from: topic, asBob: true)
+                    == .clusterAuthorizationFailed)
+        }
+        await desk("acl add --allow User:bob --operation write --topic _schemas")
+        #expect(
+            try await report(line("DeleteTopics"), from: "_schemas", asBob: true) == .invalidRequest
+        )
+        #expect(try await report(line("SchemaRegistry"), from: "_schemas", asBob: true) == .noError)
+        #expect(
+            try await rows("--user alice") == [
+                "User:alice via User:bob 192.0.2.1 - SchemaRegistry success delete subject s"
+            ])
+    }
+
+    @Test("the topic drops its oldest events at its size")
+    func size() async throws {
+        let desk = try Desk([
+            Desk.auditTopic, "audit.topic.retention.bytes=8388608",
+            "log.retention.check.interval.ms=50",
+        ])
+        _ = try await desk.auditEvents()
+        let cluster = try Cluster.of(desk.broker)
+        let filler = WriteAuditEventsRequest([Bytes([UInt8](repeating: 32, count: 800_000))])
+        for _ in 0..<30 {
+            _ = try await cluster.call(filler, at: BrokerID(1), for: ObjectIdentifier(cluster))
+        }
+        let partition = TopicPartition(topic: TopicName.audit, partition: PartitionIndex(0))
+        try await eventually(every: .milliseconds(50)) {
+            try await Admin(cluster).offsets(of: [partition], at: .earliest)[partition]?.get()
+                ?? .zero > .zero
+        }
+        await cluster.close()
     }
 }

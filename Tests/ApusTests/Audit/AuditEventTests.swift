@@ -49,6 +49,20 @@ internal import Testing
         #expect(tally.summary.map(\.count) == [999])
     }
 
+    @Test("a full queue keeps its oldest events, and counts the others once")
+    func fullQueue() {
+        var queue = AuditQueue(limit: 4)
+        for line in ["ab", "cd", "ef", "gh", "ij"] { queue.add(Bytes(line)) }
+        let batch = queue.batch
+        let loss = queue.remove(batch)
+        #expect(
+            batch.map(\.text) == ["ab", "cd"] && loss?.request == "EventsLost" && loss?.count == 3)
+        queue.add(Bytes("kl"))
+        let next = queue.batch
+        let none = queue.remove(next)
+        #expect(next.map(\.text) == ["kl"] && none == nil && queue.batch.isEmpty)
+    }
+
     @Test("harmless refusals hide none of another API")
     func otherAPI() {
         var tally = RefusalTally()

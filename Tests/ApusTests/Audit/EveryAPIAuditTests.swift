@@ -15,7 +15,7 @@ internal import Testing
         JoinGroup SyncGroup Heartbeat LeaveGroup ConsumerGroupHeartbeat ShareGroupHeartbeat StreamsGroupHeartbeat \
         ShareFetch ShareAcknowledge InitProducerId AddPartitionsToTxn AddOffsetsToTxn TxnOffsetCommit EndTxn \
         InitializeShareGroupState ReadShareGroupState WriteShareGroupState DeleteShareGroupState \
-        ReadShareGroupStateSummary StandbyTask KeeperTask HoldWrites ConfirmTransactions
+        ReadShareGroupStateSummary StandbyTask KeeperTask HoldWrites ConfirmTransactions WriteAuditEvents
         """.split(separator: " ").map(String.init)
 
     /// One connection, and what its requests should have left.
@@ -194,7 +194,9 @@ internal import Testing
                 )
             }
         ]
-        try await script.send(OffsetCommitRequest.self, "set-offset group billing events 0 to 1") {
+        try await script.send(
+            OffsetCommitRequest.self, "set-offset group billing events 0 from 2 to 1"
+        ) {
             $0 = commit
         }
         // A consumer without membership keeps committing.

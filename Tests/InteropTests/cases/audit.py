@@ -2,6 +2,7 @@
 
 import json
 import re
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -119,9 +120,9 @@ def flood(context: Context) -> None:
         require("the last event", ["hidden"], lambda: names(logged(broker)[-1:]))
 
 
-@case("audit: the gateway logs changes of schemas and connectors, and no settings", own_process=True)
+@case("audit: changes of schemas and connectors reach the topic, and no settings", own_process=True)
 def gateway(context: Context) -> None:
-    with context.own_broker() as broker:
+    with context.own_broker(WITH_TOPIC) as broker:
         settings = {"connect.listeners": "http://127.0.0.1:0", "connect.file.dirs": str(context.folder)}
         with Gateway(beside(context.brokerd), broker.directory / "gateway", broker.address, settings) as process:
             registry, connect = process.address, process.ready_line.split("connect=http://")[1].split()[0]
@@ -158,3 +159,35 @@ def gateway(context: Context) -> None:
                 "delete connector copy",
             ], found
             assert "s3cret" not in json.dumps(logged(process))
+            apus = Apus(context.apus, broker.address)
+            reported = [event | {"via": "User:ANONYMOUS"} for event in logged(process)]
+            require("events in the topic", reported, lambda: [event for event in stored(apus) if "via" in event])
+
+
+@case("audit: the topic gives up a replica for a broker that leaves", own_process=True, full_only=True)
+def shrinking(context: Context) -> None:
+    with context.own_cluster(WITH_TOPIC) as cluster:
+        apus = Apus(context.apus, cluster.bootstrap)
+        apus.run("topic", "create", "orders", "--replicas", "2")
+        admin = AdminClient({"bootstrap.servers": cluster.nodes[0].address, "log_level": 0})
+
+        def replicas() -> list[int]:
+            topic = admin.list_topics(timeout=30).topics.get(TOPIC)
+            return sorted(topic.partitions[0].replicas) if topic else []
+
+        require("replicas", [1, 2, 3], replicas)
+        apus.run("feature", "upgrade", "kraft.version=1")
+        require("a quorum that can change", True, lambda: leaves_quorum(apus, 3))
+        command = [context.apus, "broker", "decommission", "3", "-b", cluster.nodes[0].address]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as leaving:
+            assert any("stop broker 3 now" in line for line in leaving.stdout), "it has not been drained"
+            cluster.nodes[2].stop()
+            assert "decommissioned" in leaving.stdout.read()
+        assert replicas() == [1, 2]
+        apus.run("topic", "create", "later")
+        require("a later event", True, lambda: "later" in names(stored(apus, "--topic", "later")))
+
+
+def leaves_quorum(apus: Apus, node: int) -> bool:
+    command = [apus.executable, "quorum", "remove", str(node), "-b", apus.address]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0

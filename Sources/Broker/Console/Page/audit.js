@@ -22,7 +22,7 @@ function changeSentence({ action, type, name, topic, partition, key, from, to })
 /** @type {Record<string, (event: AuditEvent) => Content>} */
 const auditColumns = {
   'Time (UTC).tight.note': e => time(BigInt(Date.parse(e.time))),
-  'Principal.who': e => e.principal ?? '–',
+  'Principal.who': e => (e.principal ?? '–') + (e.via ? ` via ${e.via}` : ''),
   'Address.tight.wide': e => e.address ?? '–',
   'Client id.who.wide': e => e.clientId ?? '–',
   'Request.tight.wide': e => e.request ?? '–',

@@ -271,5 +271,6 @@ interface AuditEvent {
   outcome: string;
   count: number;
   changes: AuditChange[];
+  via?: string;
   omitted?: number;
 }

@@ -31,7 +31,6 @@ internal import ApusWireProtocol
 ///   the question (`UnverifiedProduces`).
 /// - A broker that has fenced itself closes the connection if another broker may lead one of the partitions.
 /// - Small requests for one partition that are received together share one append (`JoinedProduces`).
-/// - Other brokers send their audit events with an `acks` that Kafka lacks (`AuditAppend`).
 /// - ACLs and quotas apply as to any request. A connection remembers what it may write to (`ConnectionMemo`).
 final class ProduceHandler: Sendable {
     private let view: CurrentView
@@ -108,14 +107,6 @@ final class ProduceHandler: Sendable {
         }
     }
 
-    @inline(never) private func handle(
-        withOtherAcks request: ProduceRequest, _ call: Call<ProduceResponse>
-    ) {
-        if AuditAppend(view: view, world: world).handle(request, call) { return }
-        let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
-        call.answer(.with { $0.responses = request.topicData.answers(refusal) })
-    }
-
     /// - Parameter delay: what the client's quotas ask for; nil on a background thread.
     private func handle(
         _ request: __owned FlatProduceRequest, _ call: Call<ProduceResponse>,
@@ -123,7 +114,9 @@ final class ProduceHandler: Sendable {
         _ memo: inout ConnectionMemo, delay: Int32?
     ) {
         guard request.acks >= -1, request.acks <= 1 else {
-            return handle(withOtherAcks: request.decoded(), call)
+            let refusal = Refusal(.invalidRequiredAcks, "acks is \(request.acks)")
+            return call.answer(
+                .with { $0.responses = request.decoded().topicData.answers(refusal) })
         }
         if request.namesPartitionTwice {
             return call.close("a produce request that names a partition twice")

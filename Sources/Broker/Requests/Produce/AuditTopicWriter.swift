@@ -3,7 +3,6 @@ package import ApusConnections
 internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
-internal import ApusRecordFormat
 package import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
@@ -12,20 +11,16 @@ internal import Synchronization
 /// Writes a broker's audit events to the audit topic, which it creates for the first one.
 ///
 /// No request waits for it. Events go out in order, one batch at a time, and are sent again until they are committed, so one may
-/// be stored twice. While `queueBytes` wait, further events are only in the log, and an event later says how many. It has no
+/// be stored twice. While the queue is full, further events are only in the log, and an event later says how many. It has no
 /// timer while nothing waits.
 package final class AuditTopicWriter: Sendable {
-    private static let queueBytes = 8 << 20
-    /// A batch ends with the event that brings it to this size.
-    private static let batchBytes = 256 << 10
+    private static let requestMilliseconds: Int64 = 20_000
     private static let firstBackoff = Backoff(20...5000)
     /// How long a broker that stops waits for its last events, in milliseconds.
     private static let lastWait: Int64 = 1000
 
     private struct State {
-        var lines: [Bytes] = []
-        var bytes = 0
-        var lostCount = 0
+        var queue = AuditQueue()
         /// An attempt, or the pause after one, is under way.
         var isBusy = false
         var backoff = AuditTopicWriter.firstBackoff
@@ -76,12 +71,7 @@ package final class AuditTopicWriter: Sendable {
 
     private func add(_ line: Bytes) {
         let wasIdle = state.withLock { state in
-            if state.bytes < Self.queueBytes {
-                state.lines.append(line)
-                state.bytes += line.count
-            } else {
-                state.lostCount += 1
-            }
+            state.queue.add(line)
             return !exchange(&state.isBusy, with: true)
         }
         if wasIdle { scope.execute { [self] in attempt() } }
@@ -91,13 +81,9 @@ package final class AuditTopicWriter: Sendable {
 
     private func attempt() {
         let (lines, whenIdle) = state.withLock { state in
-            var size = 0
-            let lines = state.lines.prefix { line in
-                defer { size += line.count }
-                return size < Self.batchBytes
-            }
+            let lines = state.queue.batch
             state.isBusy = !lines.isEmpty
-            return (Array(lines), state.whenIdle)
+            return (lines, state.whenIdle)
         }
         guard !lines.isEmpty else {
             whenIdle?.run()
@@ -112,15 +98,20 @@ package final class AuditTopicWriter: Sendable {
                 if let refusal { retry(after: refusal) } else { remove(lines) }
             }
         }
-        var builder = RecordBatchBuilder()
-        let now = local.world.clock.wall()
-        for line in lines { builder.append(timestamp: now, key: nil, value: line, headers: []) }
-        guard let batch = try? builder.build() else {
-            return done(Refusal(.unknownServerError, "a batch cannot be built"))
+        if leader == cluster.settings.nodeID { return local.append(lines, done) }
+        guard let link = peers.link(toLeader: leader) else {
+            return done(Refusal(.leaderNotAvailable, "it has no leader"))
         }
-        if leader == cluster.settings.nodeID { return local.append(batch, done) }
-        let request = ProduceRequest(own: batch, to: AuditAppend.partition, acks: AuditAppend.acks)
-        peers.produce(request, to: AuditAppend.partition, at: leader, done)
+        link.call(WriteAuditEventsRequest(lines), within: Self.requestMilliseconds, in: 0...0) {
+            result in
+            switch result {
+            case .failure(let failure):
+                done(Refusal(.networkException, "broker \(leader): \(failure)"))
+            case .success(let response):
+                let code = ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
+                done(code == .noError ? nil : Refusal(code, response.errorMessage ?? "\(code)"))
+            }
+        }
     }
 
     private func createTopic(in cluster: ClusterView) {
@@ -137,18 +128,12 @@ package final class AuditTopicWriter: Sendable {
     }
 
     private func remove(_ written: [Bytes]) {
-        let lostCount = state.withLock { state in
-            state.lines.removeFirst(written.count)
-            state.bytes -= written.reduce(0) { $0 + $1.count }
+        let loss = state.withLock { state in
             state.backoff = Self.firstBackoff
             state.hasWarned = false
-            return exchange(&state.lostCount, with: 0)
+            return state.queue.remove(written)
         }
-        if lostCount > 0 {
-            var loss = AuditEvent("EventsLost", of: .unknown, .failure)
-            loss.count = lostCount
-            trail.write(loss)
-        }
+        if let loss { trail.write(loss) }
         attempt()
     }
 

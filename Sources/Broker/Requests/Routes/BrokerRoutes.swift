@@ -84,6 +84,7 @@ package enum BrokerRoutes {
             Route(DescribeClusterHandler(view: view)),
             Route(DescribeProducersHandler(view: view)),
             Route(HoldWritesHandler(view: view)),
+            Route(WriteAuditEventsHandler(topic: AuditAppend(view: view, world: world))),
             Route(ManageStandbyHandler(standby: standby, view: view)),
             Route(StandbyTaskHandler(work: standbyTasks.local, standby: standby)),
             Route(ShareStateHandler<InitializeShareGroupStateRequest>(shards: coordinators.shares)),

@@ -2,6 +2,7 @@ internal import ApusAudit
 internal import ApusMetadata
 internal import ApusNetworking
 internal import ApusPrimitives
+internal import ApusReplication
 internal import ApusSettings
 internal import ApusWireProtocol
 internal import Synchronization
@@ -27,21 +28,20 @@ package final class RequestAudit: Sendable {
     }
 
     let trail: AuditTrail
-    private let isOfController: Bool
     private let clock: any Clock
     private let image: @Sendable () -> MetadataImage
-    private let layers: @Sendable () -> ConfigurationLayers?
+    /// nil on a controller.
+    private let broker: (view: CurrentView, coordinators: Coordinators)?
     private let activities = Mutex(Activities())
     private let commits = Mutex(CommitWatch())
 
     init(
-        _ trail: AuditTrail, isOfController: Bool, clock: any Clock,
-        layers: @escaping @Sendable () -> ConfigurationLayers?,
+        _ trail: AuditTrail, of broker: (view: CurrentView, coordinators: Coordinators)?,
+        clock: any Clock,
         image: @escaping @Sendable () -> MetadataImage
     ) {
-        self.layers = layers
+        self.broker = broker
         self.trail = trail
-        self.isOfController = isOfController
         self.clock = clock
         self.image = image
     }
@@ -57,7 +57,7 @@ package final class RequestAudit: Sendable {
             if commits.withLock({ $0.isProgress(commit, on: connection, at: now) }) { return }
         }
         let (head, address) = (call.head, call.connection.peerAddress)
-        if isOfController || Request.isSentBetweenBrokers,
+        if broker == nil || Request.isSentBetweenBrokers,
             RequestRouter.isOfNode(clientID: head.clientID),
             call.rules.access?.isNode(head.principal, at: address) != false
         {
@@ -82,6 +82,9 @@ package final class RequestAudit: Sendable {
     ) -> (@Sendable (Request.Response) -> Void)? {
         guard request.isChange else { return nil }
         let before = image()
+        let offsets = broker.flatMap { broker in
+            request.commit.map { EarlierOffsets(of: $0, in: before, broker.coordinators) }
+        }
         return { [self] response in
             if let connection, let name = request.activity(response), name.utf8.count <= 512,
                 !begins(Activity(connection: connection, api: head.apiKey, name: name.exact))
@@ -101,6 +104,7 @@ package final class RequestAudit: Sendable {
             if head.apiKey != CreateTopicsRequest.apiKey {
                 event.changes = event.changes.map(withInheritedValue)
             }
+            if let offsets { event.changes = event.changes.map(offsets.completing) }
             trail.record(event)
         }
     }
@@ -122,7 +126,8 @@ package final class RequestAudit: Sendable {
     /// A topic without a value of its own had the brokers'.
     private func withInheritedValue(_ change: AuditChange) -> AuditChange {
         guard change.type == "topic", change.action == "set", change.from == nil,
-            change.to != AuditChange.hidden, let key = change.key, let layers = layers()
+            change.to != AuditChange.hidden, let key = change.key,
+            let layers = broker?.view.now.settings.layers
         else { return change }
         var change = change
         change.from = TopicConfiguration.value(key, overrides: [:], layers: layers)?.text

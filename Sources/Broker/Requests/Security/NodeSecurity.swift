@@ -159,15 +159,12 @@ package final class NodeSecurity: Sendable {
 
     /// For the listeners of this node's broker, or of its controller. nil with `audit.enable=false`.
     ///
-    /// - Parameter view: nil for the controller.
+    /// - Parameter broker: nil for the controller.
     package func requestAudit(
-        in view: CurrentView?, _ image: @escaping @Sendable () -> MetadataImage
+        of broker: (view: CurrentView, coordinators: Coordinators)?,
+        _ image: @escaping @Sendable () -> MetadataImage
     ) -> RequestAudit? {
-        auditTrail.map {
-            RequestAudit(
-                $0, isOfController: view == nil, clock: world.clock,
-                layers: { view?.now.settings.layers }, image: image)
-        }
+        auditTrail.map { RequestAudit($0, of: broker, clock: world.clock, image: image) }
     }
 
     /// With ZooKeeper, Kafka's brokers need not be super users, but here they must elect a leader before

@@ -192,7 +192,8 @@ package final class Broker: Sendable {
             damage: damage, checks: checks, moves: moves, meters: metrics?.meters,
             loops: network.loops, shares: shares, certificates: member.security.certificates,
             contentLimit: contentLimit,
-            rules: Self.answerRules(memory, member.security, partitions.view, throttles, world),
+            rules: Self.answerRules(
+                memory, member.security, partitions.view, coordinators, throttles, world),
             archive: keeper, standby: standby, standbyTasks: standby.tasks)
         metrics?.serve(
             node: configuration.nodeID, view: partitions.view, storage: storage,
@@ -347,7 +348,7 @@ extension Broker {
 
     private static func answerRules(
         _ memory: MemoryShares?, _ security: NodeSecurity, _ view: CurrentView,
-        _ throttles: Throttles, _ world: World
+        _ coordinators: Coordinators, _ throttles: Throttles, _ world: World
     ) -> AnswerRules {
         AnswerRules(
             maximumMemory: memory?.answer ?? .max,
@@ -355,7 +356,7 @@ extension Broker {
             background: world.background, access: security.accessGuard { view.now.image },
             throttles: throttles,
             abandoned: memory.map { AbandonedRequests(limit: $0.abandoned, loan: $0.loan) },
-            view: view, audit: security.requestAudit(in: view) { view.now.image },
+            view: view, audit: security.requestAudit(of: (view, coordinators)) { view.now.image },
             peerLog: RateLimitedLog(world.log))
     }
 

@@ -141,7 +141,7 @@ final class MetadataMember: Sendable {
         let router = ControllerRoutes.router(
             quorum: quorum, feed: feed, controller: controller, clusterID: quorum.log.clusterID,
             configuration: configuration, access: access,
-            audit: security.requestAudit(in: nil) { [feed] in feed.image }, log: log)
+            audit: security.requestAudit(of: nil) { [feed] in feed.image }, log: log)
         for listener in listeners {
             listener.accept { [security] in security.handler(of: $0, router) }
         }

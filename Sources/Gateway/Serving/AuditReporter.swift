@@ -1,0 +1,68 @@
+internal import ApusAudit
+internal import ApusClient
+internal import ApusPrimitives
+internal import ApusWireProtocol
+
+/// Gives the gateway's audit events to a broker, which writes them to the audit topic. No request waits for it.
+final class AuditReporter: Sendable {
+    private static let retryMilliseconds: Int64 = 1000
+
+    private let trail: AuditTrail
+    private let cluster: Cluster
+    private let topic: String
+    private let log: any LogSink
+    private let queue = Guarded(AuditQueue())
+    private let arrivals = AsyncStream.makeStream(
+        of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+    /// Takes the trail's events from now on.
+    ///
+    /// - Parameter topic: one in which the gateway stores its changes. It shows the broker that this is a gateway.
+    init(_ trail: AuditTrail, to cluster: Cluster, topic: String, log: any LogSink) {
+        (self.trail, self.cluster, self.topic, self.log) = (trail, cluster, topic, log)
+        trail.forward { [weak self] line in
+            self?.queue.withLock { $0.add(line) }
+            self?.arrivals.continuation.yield()
+        }
+    }
+
+    /// Lets `run` return when it has sent the events so far.
+    func finish() { arrivals.continuation.finish() }
+
+    /// Also returns when it is cancelled.
+    func run() async {
+        var (turn, hasWarned) = (0, false)
+        for await _ in arrivals.stream {
+            while !Task.isCancelled, case let lines = queue.withLock({ $0.batch }), !lines.isEmpty {
+                guard let code = await send(lines, turn: turn) else {
+                    turn += 1
+                    await cluster.pause(milliseconds: Self.retryMilliseconds)
+                    continue
+                }
+                if code != .noError, !exchange(&hasWarned, with: true) {
+                    log(
+                        .warn,
+                        "audit events are only in this log, because a broker refuses them (\(code)); "
+                            + "the gateway needs Write on \(topic) if that is its usual topic, and else Alter on the cluster"
+                    )
+                }
+                if let loss = queue.withLock({ $0.remove(lines) }) { trail.write(loss) }
+            }
+        }
+    }
+
+    /// nil if another try may succeed. Kafka has no audit topic, which is no error.
+    private func send(_ lines: [Bytes], turn: Int) async -> ErrorCode? {
+        do {
+            let brokers = try await cluster.describe(topics: []).brokers
+            guard !brokers.isEmpty else { return nil }
+            let response = try await cluster.call(
+                WriteAuditEventsRequest(lines, gatewayTopic: topic),
+                at: brokers[turn % brokers.count].id,
+                for: ObjectIdentifier(self))
+            return ErrorCode(rawValue: response.errorCode) ?? .unknownServerError
+        } catch {
+            return (error as? ClientError)?.isUnsupported == true ? .noError : nil
+        }
+    }
+}
