@@ -176,18 +176,18 @@ def shrinking(context: Context) -> None:
             return sorted(topic.partitions[0].replicas) if topic else []
 
         require("replicas", [1, 2, 3], replicas)
-        apus.run("feature", "upgrade", "kraft.version=1")
-        require("a quorum that can change", True, lambda: leaves_quorum(apus, 3))
+        for words in ("feature upgrade kraft.version=1", "quorum remove 3"):
+            require(words, True, lambda words=words: succeeds(apus, words))
         command = [context.apus, "broker", "decommission", "3", "-b", cluster.nodes[0].address]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as leaving:
             assert any("stop broker 3 now" in line for line in leaving.stdout), "it has not been drained"
-            cluster.nodes[2].stop()
+            cluster.nodes.pop().stop()
             assert "decommissioned" in leaving.stdout.read()
         assert replicas() == [1, 2]
         apus.run("topic", "create", "later")
         require("a later event", True, lambda: "later" in names(stored(apus, "--topic", "later")))
 
 
-def leaves_quorum(apus: Apus, node: int) -> bool:
-    command = [apus.executable, "quorum", "remove", str(node), "-b", apus.address]
+def succeeds(apus: Apus, words: str) -> bool:
+    command = [apus.executable, *words.split(), "-b", apus.address]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
