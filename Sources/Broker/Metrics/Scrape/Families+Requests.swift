@@ -93,30 +93,32 @@ extension ScrapeSource {
     }
 
     func connectionFamilies() -> [MetricFamily] {
-        var rows: [(listener: String, loop: Int, opened: UInt64, open: UInt64)] = []
+        typealias Counts = (opened: UInt64, open: UInt64, failedLogins: UInt64)
+        var rows: [(listener: String, loop: Int, counts: Counts)] = []
         let byLoop = meters.byLoop.map(\.connections)
         for (index, listener) in meters.listeners.enumerated() {
             for (loop, connections) in byLoop.enumerated() {
-                rows.append((listener, loop, connections[index].opened, connections[index].open))
+                rows.append((listener, loop, connections[index]))
             }
         }
         func family(
             _ name: String, _ kind: MetricFamily.Kind, _ help: String,
-            _ value:
-                @escaping @Sendable ((listener: String, loop: Int, opened: UInt64, open: UInt64))
-                -> UInt64
+            _ value: @escaping @Sendable (Counts) -> UInt64
         ) -> MetricFamily {
             MetricFamily("kafka_server_socket_server_metrics_\(name)", kind, help, rows) {
                 row, writer in
                 writer.label("listener", row.listener)
                 writer.label("networkProcessor", String(row.loop))
             } value: { row in
-                .integer(value(row))
+                .integer(value(row.counts))
             }
         }
         return [
             family("connection_count", .gauge, "Connections that are open.") { $0.open },
             family("connection_creation_total", .counter, "Connections taken.") { $0.opened },
+            family("failed_authentication_total", .counter, "Logins that were refused.") {
+                $0.failedLogins
+            },
         ]
     }
 }

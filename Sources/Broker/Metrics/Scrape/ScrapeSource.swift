@@ -7,7 +7,7 @@ internal import ApusSettings
 
 /// Where a scrape of a broker finds what it shows, once the broker serves.
 ///
-/// No loop does more for it than list its groups, and the quorum's than copy a few numbers: partitions
+/// No loop does more for it than list its groups and report its clients, and the quorum's than copy a few numbers: partitions
 /// are looked at, and all of it sorted and put in order, on a background thread.
 struct ScrapeSource: MetricsSource {
     let node: BrokerID
@@ -36,6 +36,10 @@ struct ScrapeSource: MetricsSource {
     }
 
     func gather(_ body: @escaping @Sendable (Exposition?) -> Void) {
+        meters.clients.report { survey(body) }
+    }
+
+    private func survey(_ body: @escaping @Sendable (Exposition?) -> Void) {
         coordinators.groups.overviews { groups in
             coordinators.transactions.overviews { transactions in
                 coordinators.shares.overviews { shares in
@@ -66,7 +70,7 @@ struct ScrapeSource: MetricsSource {
             shareGroupFamilies(shares, partitions, view.image),
             producerFamilies(partitions, view.settings.transactions),
             shareLeaderFamilies(), archiveFamilies(view.image), standbyFamilies(),
-            [certificates.expiryFamily],
+            principalFamilies(), [certificates.expiryFamily],
             processFamilies(ProcessUsage(world.files)),
         ]
         return all.flatMap { $0 }

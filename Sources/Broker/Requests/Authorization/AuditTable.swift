@@ -69,6 +69,7 @@ extension DescribeQuorumRequest: RoutineRequest {}
 extension DescribeAclsRequest: RoutineRequest {}
 extension DescribeUserScramCredentialsRequest: RoutineRequest {}
 extension DescribeClientQuotasRequest: RoutineRequest {}
+extension DescribeClientLoadRequest: RoutineRequest {}
 extension DescribeProducersRequest: RoutineRequest {}
 extension DescribeTransactionsRequest: RoutineRequest {}
 extension ListTransactionsRequest: RoutineRequest {}

@@ -9,4 +9,8 @@ package struct RequestHead: Sendable {
     let clientID: String?
     /// Who the client has shown to be.
     var principal = Principal.anonymous
+    /// The id of the client's meter. It is a number, so that copying a call costs nothing more.
+    var meterID = noMeter
+
+    static var noMeter: Int { -1 }
 }

@@ -225,12 +225,17 @@ extension Call<FetchResponse> {
     /// Sends a response of the stream that this request belongs to. On the connection's loop.
     func push(_ prepared: FetchAnswer) {
         switch prepared {
-        case .frame(let frame, _): connection.send([.bytes(frame)])
-        case .pieces(let pieces, _): connection.send(pieces)
+        case .frame(let frame, _):
+            count(ClientCounts(bytesOut: Int64(frame.count)))
+            connection.send([.bytes(frame)])
+        case .pieces(let pieces, _):
+            countResponse(pieces, nil)
+            connection.send(pieces)
         case .message(let response):
             guard let pieces = frame(response) else {
                 return close("a response of its stream is longer than \(rules.longest) bytes")
             }
+            countResponse(pieces, nil)
             connection.send(pieces)
         }
         meter?.meters.add(prepared.errors(version: version), of: .fetch)
@@ -239,9 +244,11 @@ extension Call<FetchResponse> {
     func answer(_ prepared: FetchAnswer, knowing view: CurrentView) {
         switch prepared {
         case .frame(let frame, let codes):
+            count(ClientCounts(bytesOut: Int64(frame.count)))
             connection.complete(slot, withFrame: frame)
             meter?.answered(.fetch, AnswerErrors(successes: UInt64(codes)))
         case .pieces(let pieces, let codes):
+            countResponse(pieces, nil)
             connection.complete(slot, with: pieces)
             meter?.answered(.fetch, AnswerErrors(successes: UInt64(codes)))
         case .message(let response): answer(response, knowing: view)

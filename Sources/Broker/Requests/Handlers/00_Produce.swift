@@ -60,6 +60,7 @@ final class ProduceHandler: Sendable {
             defer { usage?.handled() }
             let elementsLeft = reader.elementsLeft
             let request = try FlatProduceRequest(from: &reader, version: head.version)
+            memo.client?.countBatches(request.batchCount, bytes: reader.bytes.count)
             let call = Call<ProduceResponse>(
                 head: head, connection: connection, slot: slot ?? connection.reserveReply(),
                 meter: meter, rules: rules, usage: usage,
@@ -72,7 +73,7 @@ final class ProduceHandler: Sendable {
                 }
                 delay = owed
                 // The response may wait for the disk, and many more requests would be read meanwhile.
-                if owed > 0 { connection.mute(forMilliseconds: owed) }
+                if owed > 0 { call.throttle(forMilliseconds: owed) }
             }
             let (cluster, delayOnLoop) = (ownView.now, slot == nil ? delay : nil)
             if rules.isGuarded, !memo.allows(request, in: cluster) {

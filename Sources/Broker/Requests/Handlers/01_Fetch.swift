@@ -134,6 +134,11 @@ struct FetchHandler: RequestHandler {
         _ call: Call<FetchResponse>, _ reading: FetchReading, _ outcome: inout FetchOutcome,
         maxWait: Int32
     ) {
+        if outcome.byteCount == 0, !outcome.isChecking, !outcome.isForFollower,
+            outcome.isEnough || maxWait < ClientCounts.patientMilliseconds
+        {
+            call.count(ClientCounts(emptyFetches: 1))
+        }
         if outcome.isEnough || maxWait <= 0 && !outcome.isChecking {
             return sessions.answer(call, reading, &outcome)
         }

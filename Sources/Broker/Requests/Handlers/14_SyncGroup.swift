@@ -9,6 +9,6 @@ struct SyncGroupHandler: RequestHandler {
     let groups: GroupCoordinator
 
     func handle(_ request: SyncGroupRequest, _ call: Call<SyncGroupResponse>) {
-        groups.answer(call, in: request.groupId) { $0.syncGroup(request, $1) }
+        groups.answer(call.countingRebalance(), in: request.groupId) { $0.syncGroup(request, $1) }
     }
 }

@@ -30,6 +30,10 @@ struct ApiVersionsHandler: RequestHandler {
             response.errorCode = ErrorCode.invalidRequest.rawValue
             return call.answer(response)
         }
+        if call.version >= 3 {
+            call.noteSoftware(
+                name: request.clientSoftwareName, version: request.clientSoftwareVersion)
+        }
         response.apiKeys = announced
         if request.includeWallClock, let broker {
             response.wallClockMs = broker.clock.wall().rawValue

@@ -31,6 +31,8 @@ struct ConsumerGroupHeartbeatHandler: RequestHandler {
                 .refusal(Refusal(.unsupportedVersion, "The cluster's group.version is 0.")))
         }
         let epoch = request.memberEpoch
+        let call = call.countingRebalance(
+            if: epoch == 0 || epoch > 0 && request.subscribedTopicNames != nil)
         let access = call.rules.access?.access(of: call.client)
         groups.submit(request.groupId, for: call) {
             $0.consumerGroupHeartbeat(request, $1, access: access)

@@ -14,6 +14,7 @@ struct ShareGroupHeartbeatHandler: RequestHandler {
     let view: CurrentView
 
     func handle(_ request: ShareGroupHeartbeatRequest, _ call: Call<ShareGroupHeartbeatResponse>) {
+        let call = call.countingRebalance(if: request.memberEpoch == 0)
         groups.answer(call, inShareGroup: request.groupId, view) {
             $0.shareGroupHeartbeat(request, $1)
         } isLong: {

@@ -43,6 +43,11 @@ struct ShareFetchHandler: RequestHandler {
                 try shares.begin(parsed, call.head, from: call.connection, rules: call.rules) {
                     [group = parsed.member.group] change, acknowledged in
                     fetch(request, call, in: change, until: deadline) { fetched in
+                        if request.maxWaitMs < ClientCounts.patientMilliseconds,
+                            request.maxRecords > 0, fetched.allSatisfy({ $0.batches == nil })
+                        {
+                            call.count(ClientCounts(emptyFetches: 1))
+                        }
                         let view = shares.view.now
                         call.answer(
                             ShareFetchResponse(

@@ -24,6 +24,7 @@ struct StreamsGroupHeartbeatHandler: RequestHandler {
         guard SupportedFeatures.hasStreamsGroups(view.now.image) else {
             return call.answer(.refusal(.streamsGroupsDisabled))
         }
+        let call = call.countingRebalance(if: request.memberEpoch == 0)
         let client = call.client
         let access = call.rules.access?.access(of: client)
         groups.submit(request.groupId, for: call) {

@@ -11,6 +11,7 @@ package final class BrokerMeters: Sendable {
     package let listeners: [String]
     package let traffic = TrafficTotals()
     package let damage = DamageMeter()
+    package let clients: ClientLoads
     private let clock: any Clock
     private let lastIdle: Guarded<(time: MonotonicTime, busy: Int64, thousandths: Int64)>
 
@@ -18,6 +19,7 @@ package final class BrokerMeters: Sendable {
         self.listeners = listeners
         loops = network.loops
         self.clock = clock
+        clients = ClientLoads(loops: network.loops, clock: clock)
         lastIdle = Guarded((clock.monotonic(), 0, 1000))
         byLoop = network.loops.map { _ in LoopMeters(listeners: listeners, clock: clock) }
     }

@@ -44,8 +44,8 @@ package final class LoopMeters: Sendable {
         let last = APIDescription.all.map { Int($0.key.rawValue) }.max() ?? -1
         let none = Place(firstVersion: 0, requests: 0..<0, buckets: 0..<0)
         var places = [Place](repeating: none, count: last + 1)
-        // Opened and closed connections of each listener come first.
-        var end = 2 * listeners.count
+        // Opened and closed connections and failed logins of each listener come first.
+        var end = 3 * listeners.count
         for api in APIDescription.all {
             let requests = end..<end + api.versions.count
             let buckets = requests.upperBound..<requests.upperBound + TimeBuckets.count
@@ -98,13 +98,19 @@ package final class LoopMeters: Sendable {
 
     package func opened(_ connection: any Connection) {
         if let index = listeners.firstIndex(of: connection.listenerName) {
-            counters.addAlone(1, to: 2 * index)
+            counters.addAlone(1, to: 3 * index)
         }
     }
 
     package func closed(_ connection: any Connection) {
         if let index = listeners.firstIndex(of: connection.listenerName) {
-            counters.addAlone(1, to: 2 * index + 1)
+            counters.addAlone(1, to: 3 * index + 1)
+        }
+    }
+
+    func loginFailed(_ connection: any Connection) {
+        if let index = listeners.firstIndex(of: connection.listenerName) {
+            counters.addAlone(1, to: 3 * index + 2)
         }
     }
 
@@ -137,12 +143,12 @@ package final class LoopMeters: Sendable {
     }
 
     /// In the order of the listeners given to `init`.
-    package var connections: [(opened: UInt64, open: UInt64)] {
+    package var connections: [(opened: UInt64, open: UInt64, failedLogins: UInt64)] {
         listeners.indices.map { index in
             // The closed ones first, lest more are closed than were opened.
-            let closed = counters[2 * index + 1]
-            let opened = counters[2 * index]
-            return (opened, opened &- min(closed, opened))
+            let closed = counters[3 * index + 1]
+            let opened = counters[3 * index]
+            return (opened, opened &- min(closed, opened), counters[3 * index + 2])
         }
     }
 }

@@ -204,7 +204,7 @@ extension Call<ProduceResponse> {
             delay != nil || connection.loop.isCurrent
         else { return answer(response.decoded(with: failures), knowing: view) }
         let delay = delay ?? usage?.delay() ?? 0
-        if delay > 0 { connection.mute(forMilliseconds: delay) }
+        if delay > 0 { throttle(forMilliseconds: delay) }
         connection.complete(slot, withFrame: response.frame(throttleTimeMs: delay))
         meter?.answered(.produce, AnswerErrors(successes: UInt64(response.partitionCount)))
     }

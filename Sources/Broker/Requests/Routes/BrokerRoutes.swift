@@ -53,6 +53,7 @@ package enum BrokerRoutes {
         ) {
             certificates.ends
         }
+        let clients = meters?.clients ?? ClientLoads(loops: loops, clock: world.clock)
         let clientRoutes = [
             Route(
                 hot: ShareFetchHandler(
@@ -82,6 +83,7 @@ package enum BrokerRoutes {
             Route(VoterChangeHandler<AddRaftVoterRequest>(leader: leader)),
             Route(VoterChangeHandler<RemoveRaftVoterRequest>(leader: leader)),
             Route(DescribeClusterHandler(view: view)),
+            Route(DescribeClientLoadHandler(clients: clients, background: world.background)),
             Route(DescribeProducersHandler(view: view)),
             Route(HoldWritesHandler(view: view)),
             Route(WriteAuditEventsHandler(topic: AuditAppend(view: view, world: world))),
@@ -115,7 +117,8 @@ package enum BrokerRoutes {
         return loops.indices.map { number in
             RequestRouter(
                 recordRoutes[number] + routes + [versions], announced: announced, log: world.log,
-                rules: rules.copy, meters: meters?.byLoop[number]
+                rules: AnswerRules(rules, counting: clients.ledgers[number]),
+                meters: meters?.byLoop[number]
             ) {
                 shares.connectionClosed($0)
                 sessions.connectionClosed($0, onLoop: number)

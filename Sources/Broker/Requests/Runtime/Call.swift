@@ -41,6 +41,8 @@ package final class AnswerRules: Sendable {
     let peerLog: RateLimitedLog
     /// nil: requests leave no audit events.
     let audit: RequestAudit?
+    /// That of one loop. nil: clients are not counted.
+    let clients: LoopBound<ClientLedger>?
 
     package init(
         maximumBytes: Int = Int(Int32.max), maximumMemory: Int = .max,
@@ -61,13 +63,24 @@ package final class AnswerRules: Sendable {
         self.view = view
         self.audit = audit
         self.peerLog = peerLog
+        clients = nil
     }
 
-    var copy: AnswerRules {
-        AnswerRules(
-            maximumBytes: maximumBytes, maximumMemory: maximumMemory,
-            maximumElements: maximumElements, background: background, access: access,
-            throttles: throttles, abandoned: abandoned, view: view, audit: audit, peerLog: peerLog)
+    /// A copy for one loop.
+    init(_ rules: AnswerRules, counting clients: LoopBound<ClientLedger>) {
+        maximumBytes = rules.maximumBytes
+        maximumMemory = rules.maximumMemory
+        maximumElements = rules.maximumElements
+        background = rules.background
+        hasBackground = rules.hasBackground
+        access = rules.access
+        isGuarded = rules.isGuarded
+        throttles = rules.throttles
+        abandoned = rules.abandoned
+        view = rules.view
+        audit = rules.audit
+        peerLog = rules.peerLog
+        self.clients = clients
     }
 
     /// Whether the broker has fenced itself, and another one may lead a partition of the topic.
@@ -103,6 +116,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     var claim: AbandonedRequests.Claim?
     /// Runs just before the answer leaves, and adds what was not allowed.
     var completion: (@Sendable (inout Response) -> Void)?
+    var isRebalance = false
 
     var version: Int16 { head.version }
 
@@ -129,7 +143,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
         completion?(&response)
         if let usage {
             response.throttleTimeMs = usage.delay(after: response)
-            connection.mute(forMilliseconds: response.throttleTimeMs)
+            throttle(forMilliseconds: response.throttleTimeMs)
         }
         send(response)
     }
@@ -140,13 +154,14 @@ package struct Call<Response: ResponseMessage>: Sendable {
                 "the response to \(head.apiKey) is longer than \(rules.longest) bytes: the "
                     + "client must request less at a time")
         }
-        complete(payloads, meter.map { _ in AnswerErrors(response, version: version) })
+        let isCounted = meter != nil || head.meterID != RequestHead.noMeter
+        complete(payloads, isCounted ? AnswerErrors(response, version: version) : nil)
     }
 
     /// The client expects no response (acks=0), or has gone.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func answerNothing() {
-        if let usage { connection.mute(forMilliseconds: usage.delay()) }
+        if let usage { throttle(forMilliseconds: usage.delay()) }
         complete([], nil)
     }
 
@@ -155,6 +170,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     func answerNothing(andClose reason: String) {
         connection.loop.enter { [self] in
             connection.tellOfClosing(because: reason, rules.peerLog)
+            count(ClientCounts(errors: 1))
             connection.finish(reason)
             complete([], nil)
         }
@@ -162,6 +178,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
 
     private func complete(_ payloads: [Payload], _ errors: AnswerErrors?) {
         if connection.loop.isCurrent {
+            if !payloads.isEmpty { countResponse(payloads, errors) }
             connection.complete(slot, with: payloads)
             meter?.answered(head.apiKey, errors)
         } else {
@@ -173,6 +190,7 @@ package struct Call<Response: ResponseMessage>: Sendable {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func close(_ reason: String) {
         if connection.loop.isCurrent {
+            count(ClientCounts(errors: 1))
             connection.close(because: reason, rules.peerLog)
         } else {
             connection.loop.execute { [self] in close(reason) }

@@ -61,6 +61,11 @@ struct ConnectionMemo {
 
     /// Of the principal and the client id.
     private(set) var quotas: Throttles.Client?
+    /// Of the principal and the client id. It may be retired.
+    var client: ClientMeter?
+    var hasCountedConnection = false
+    /// False before a login: such requests are not counted for any client.
+    var knowsPrincipal = true
     var topicName = RecentText()
     var deferred: (any DeferredWork)?
     /// Nothing is deferred before this time.
@@ -86,7 +91,7 @@ struct ConnectionMemo {
     @inline(__always) mutating func readHead(
         _ key: APIKey, _ version: Int16, from reader: inout ByteReader, of sender: Principal
     ) throws(DecodeError) -> RequestHead {
-        if sender != principal { (principal, basis, quotas) = (sender, nil, nil) }
+        if sender != principal { (principal, basis, quotas, client) = (sender, nil, nil, nil) }
         let (start, layout) = (reader.position, key.requestHeaderVersion(version))
         let field = start + 4..<start + 4 + clientIDField.count
         let end = field.upperBound + (layout >= 2 ? 1 : 0)
@@ -108,7 +113,7 @@ struct ConnectionMemo {
         let start = reader.position + 4
         let header = try RequestHeader(key, version, restFrom: &reader)
         let length = header.clientId?.utf8.count ?? 0
-        (clientID, clientIDField, quotas) = (nil, .empty, nil)
+        (clientID, clientIDField, quotas, client) = (nil, .empty, nil, nil)
         if key.requestHeaderVersion(version) >= 1, length <= Self.longestName {
             clientID = header.clientId
             clientIDField = reader.bytes.slice(start..<start + 2 + length).detached

@@ -182,6 +182,12 @@ package final class RequestRouter: ConnectionHandler, Sendable {
     /// A new connection is given to this router.
     package func opened(_ connection: any Connection) { meters?.opened(connection) }
 
+    /// - Parameter principal: nil unless the user exists.
+    func loginFailed(of principal: Principal?, on connection: any Connection) {
+        meters?.loginFailed(connection)
+        countFailedLogin(of: principal)
+    }
+
     package func received(frame: Bytes, on connection: any Connection) {
         serve(frame, on: connection, as: .anonymous)
     }
@@ -220,7 +226,8 @@ package final class RequestRouter: ConnectionHandler, Sendable {
                     "a request of \(key) version \(version), but the supported versions are \(served)"
                 )
             }
-            let head = try memo.readHead(key, version, from: &reader, of: principal)
+            var head = try memo.readHead(key, version, from: &reader, of: principal)
+            head.meterID = count(head, bytes: frame.count, on: connection, &memo)
             if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
             let (body, meter) = (reader, meter(key, version, connection))
             func handle() throws(DecodeError) {
@@ -276,6 +283,7 @@ package final class RequestRouter: ConnectionHandler, Sendable {
 
     package func closed(_ connection: any Connection, reason: String) {
         meters?.closed(connection)
+        rules.clients?.value.closed(connection.id)
         connectionClosed?(connection)
         log(.debug, "connection \(connection.id) from \(connection.peer) closed: \(reason)")
     }

@@ -96,7 +96,9 @@ final class ClientSession: ConnectionHandler {
                 }
                 let principal = name.map { Principal(user: $0) } ?? .anonymous
                 admit(Identity(principal: principal, mechanism: "", end: nil), on: connection)
-                if !connection.isClosed { router.serve(frame, on: connection, as: principal) }
+                if !connection.isClosed {
+                    router.serve(frame, on: connection, as: principal, &memo)
+                }
             } catch { refuse(connection, "\(error)") }
         case .loggingIn(var login, let mechanism, isBare: true):
             step(&login, mechanism, frame, on: connection) { answer in
@@ -146,7 +148,9 @@ final class ClientSession: ConnectionHandler {
             guard key == .apiVersions, questions <= 2, frame.count <= 64 << 10 else {
                 return router.reject(connection, "a request of \(key) before it has logged in")
             }
-            router.serve(frame, on: connection, as: .anonymous)
+            var stranger = ConnectionMemo()
+            stranger.knowsPrincipal = false
+            router.serve(frame, on: connection, as: .anonymous, &stranger)
         }
     }
 
@@ -280,6 +284,7 @@ final class ClientSession: ConnectionHandler {
             .warn, at: loop.now, "login of \(connection.peer) refused: \(reason)")
         let principal =
             namedUser.name.withLock { $0 }.map { Principal(user: $0) } ?? identity?.principal
+        router.loginFailed(of: principal, on: connection)
         router.rules.audit?.trail.gather(
             .failedLogin(
                 of: principal?.description, from: connection.peerAddress,

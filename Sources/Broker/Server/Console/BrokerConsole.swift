@@ -40,6 +40,7 @@ final class BrokerConsole: ConsoleBackend {
         settings.needsUserLogin = router.rules.access != nil
         settings.allowedHosts = [address.host] + configuration.advertisedListeners.map(\.host)
         settings.loginFailed = { [trail = security.auditTrail] user, client in
+            router.countFailedLogin(of: user.map { Principal(user: $0) })
             trail?.gather(
                 .failedLogin(
                     of: user.map { "\(Principal(user: $0))" }, from: client, at: address.name))

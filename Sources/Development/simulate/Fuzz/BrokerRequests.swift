@@ -118,7 +118,7 @@ struct BrokerRequests {
         partitions.cursor = cursor
         return [
             some, every, directories, producers, partitions, DescribeClusterRequest(),
-            ApiVersionsRequest(),
+            ApiVersionsRequest(), DescribeClientLoadRequest(),
         ]
     }
 
