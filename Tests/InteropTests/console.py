@@ -433,6 +433,7 @@ SCENARIOS = {
     more.controllers_and_reassignments_are_shown: ([3], {}),
     more.acls_are_listed_for_those_who_may_describe_the_cluster: ([3], CLOSED),
     more.audit_events_need_a_right_and_stay_text: ([3], {**CLOSED, "audit.topic.enable": "true"}),
+    more.busy_clients_need_a_right_and_stay_text: ([3], CLOSED),
     more.lost_coordinators_are_named: ([3], {}),
     access.acls_are_edited_with_the_rights_of_the_user: ([3], CLOSED),
     access.users_are_edited_and_no_password_is_sent: ([3], CLOSED | WITH_SCRAM),

@@ -14,7 +14,7 @@ from typing import Any
 import wire
 from cases.security import allow
 from clients import share
-from confluent_kafka import Producer, ShareConsumer
+from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AclOperation, AdminClient, ResourceType
 from definitions import API
 from harness import require
@@ -338,6 +338,29 @@ def audit_events_need_a_right_and_stay_text(stage: Any, page: Any) -> None:
     stage.look("audit")
     page.type("/", "payments $.principal=User:alice", "Enter")
     page.sees("1 event ", "delete topic payments")
+
+
+def busy_clients_need_a_right_and_stay_text(stage: Any, page: Any) -> None:
+    markup = "<img src=x onerror=alert(1)></td><script>alert(2)</script>\u202e"
+    page.sees("User")
+    page.type("alice", "Tab", "hers", "Enter")
+    page.sees("Log out")
+    page.open(f"{stage.url}#clients")
+    page.sees("CLUSTER_AUTHORIZATION_FAILED")
+
+    allow(stage.admin, "alice", AclOperation.DESCRIBE, ResourceType.BROKER, "kafka-cluster")
+    settings = {"client.id": markup, "group.id": "g", "fetch.wait.max.ms": 0}
+    with closing(Consumer({**stage.client, **settings})) as poller:
+        poller.assign([TopicPartition("payments", partition, 0) for partition in range(3)])
+        page.sees("tight poll loop")
+    shown = markup.replace("\u202e", "\\u{202e}")
+    page.sees(f"User:node\t{shown}\t127.0.0.1\tconfluent-kafka-python")
+    assert page.column(2)[0] == shown
+    assert page.value("document.querySelectorAll('main img, main script').length") == 0
+    assert "apus-replica" not in page.value("document.body.innerText")
+    stage.look("clients")
+    page.type("/", "node")
+    page.sees("apus-replica")
 
 
 def lost_coordinators_are_named(stage, page):

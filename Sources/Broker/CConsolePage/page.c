@@ -38,6 +38,7 @@ TEXT(apus_console_script,
      PART("topics.js")
      PART("groups.js")
      PART("nodes.js")
+     PART("clients.js")
      PART("audit.js")
      PART("actions.js")
      PART("acls.js")
@@ -74,6 +75,7 @@ TEXT(apus_console_script,
     __has_include("../Console/Page/topics.js") && \
     __has_include("../Console/Page/groups.js") && \
     __has_include("../Console/Page/nodes.js") && \
+    __has_include("../Console/Page/clients.js") && \
     __has_include("../Console/Page/audit.js") && \
     __has_include("../Console/Page/actions.js") && \
     __has_include("../Console/Page/acls.js") && \

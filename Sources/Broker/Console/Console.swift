@@ -102,6 +102,7 @@ package final class Console: Sendable {
             try Scan(Arguments(request.body), registry: settings.registry).run(call)
         case "/filter": call.reply(Reply(json: try Arguments(request.body).filter().explanation()))
         case "/health": HealthCheck(call).run()
+        case "/clients": LoadSurvey(call).run()
         case "/produce":
             try settings.requireWritable()
             try call.produce(Arguments(request.body))

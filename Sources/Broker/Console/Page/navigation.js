@@ -24,6 +24,7 @@ const views = new Map(
     persistent: persistentView,
     connectors: connectorsView,
     brokers: brokersView,
+    clients: clientsView,
     controllers: controllersView,
     reassignments: reassignmentsView,
     transactions: transactionsView,

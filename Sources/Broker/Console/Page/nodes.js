@@ -1,6 +1,6 @@
 // The cluster as a whole: its health, brokers, controllers, reassignments and transactions.
 
-const clusterViews = 'brokers controllers reassignments transactions acls users quotas audit'.split(' ');
+const clusterViews = 'brokers clients controllers reassignments transactions acls users quotas audit'.split(' ');
 /** @param {string} current @param {...Content} tools */
 const clusterHeading = (current, ...tools) => [heading('Cluster', tools), tabs(clusterViews, current)];
 
