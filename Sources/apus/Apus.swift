@@ -51,6 +51,7 @@ enum Apus {
             ("consume", ConsumeCommand.self), ("copy", CopyCommand.self),
             ("backup", BackupCommand.self), ("restore", RestoreCommand.self),
             ("prune", PruneCommand.self), ("sql", SQLCommand.self), ("audit", AuditCommand.self),
+            ("top", TopCommand.self),
         ]
     }
 
@@ -139,6 +140,7 @@ enum Apus {
           schema encode|decode FILE        converts JSON, without a registry
         Nodes
           cluster                          is it healthy?
+          top                              which clients cause the load?
           broker list|unregister           addresses, partitions, fenced brokers
           broker decommission ID           drains a broker and removes it
           partition reassign|reassignments|elect

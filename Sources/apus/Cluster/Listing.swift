@@ -44,9 +44,11 @@ struct Listing<Row> {
         return keyed.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map(\.row)
     }
 
-    func write(_ rows: [Row], _ session: ClusterSession) {
+    /// - Parameter limit: how many rows are written, after sorting.
+    func write(_ rows: [Row], limit: Int = .max, _ session: ClusterSession) {
         var rows = rows
         if let cell = order?.cell { rows.sort { cell($0).precedes(cell($1)) } }
+        rows = Array(rows.prefix(limit))
         guard session.usesJSON else { return table(rows).write(to: session.output) }
         for row in rows {
             var object = JSONObject(session.output)

@@ -17,6 +17,7 @@ MODULES = (
     "tokens",
     "certificates",
     "quotas",
+    "load",
     "every_api",
     "bad_input",
     "groups",

@@ -41,6 +41,7 @@ PAGES = {
     "docs/operating/security.md": "",
     "docs/operating/audit.md": BROKER,
     "docs/operating/monitoring.md": "",
+    "docs/operating/load.md": BROKER,
     "docs/reference/command-line.md": BROKER,
     "docs/library/sql.md": BROKER,
     "docs/operating/cluster-backups.md": BROKER,

@@ -7,6 +7,7 @@ import Glibc
 final class TestClient {
     private var socket: CInt
     private var nextCorrelation: Int32 = 1
+    var clientID = "test"
 
     init(port: UInt16) throws {
         socket = Glibc.socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
@@ -55,7 +56,7 @@ final class TestClient {
         writer.write(0 as Int32)
         RequestHeader(
             apiKey: Request.apiKey, apiVersion: version, correlationId: correlation,
-            clientId: "test"
+            clientId: clientID
         ).encode(into: &writer)
         request.encode(into: &writer, version: version)
         writer.patch(Int32(writer.totalCount - 4), at: 0)
