@@ -50,35 +50,3 @@ struct QueueTerms {
         return Timestamp(time)
     }
 }
-
-extension RecordBatch {
-    /// Visits the records that have a due time, and those that are only for another share group, in order.
-    /// A due time that cannot be read counts as none.
-    ///
-    /// - Parameters:
-    ///   - content: the batch's own.
-    ///   - visit: gets nil for a record that is not for `group`.
-    package func forEachDueTime(
-        in content: Bytes, for group: String, _ visit: (Offset, Timestamp?) -> Void
-    ) throws(BatchError) {
-        // The reader checks each field against the memory, which does not outlive the closure.
-        try unsafe content.withUnsafeBytes { memory throws(BatchError) in
-            var reader = unsafe FieldReader(memory)
-            var lastDelta = -1
-            for index in 0..<max(Int(header.recordCount), 0) {
-                let record = try RecordFields(of: index, from: &reader)
-                guard record.mayHaveQueueHeaders, record.offsetDelta > lastDelta,
-                    record.offsetDelta <= Int(header.lastOffsetDelta)
-                else { continue }
-                lastDelta = record.offsetDelta
-                let offset = header.baseOffset.advanced(by: Int64(lastDelta))
-                let terms = unsafe QueueTerms(of: record, in: memory)
-                if let name = terms.onlyFor, unsafe !memory[name].elementsEqual(group.utf8) {
-                    visit(offset, nil)
-                } else if let due = terms.due, due != .none {
-                    visit(offset, due)
-                }
-            }
-        }
-    }
-}
