@@ -61,6 +61,7 @@ package struct ReassignmentPlan {
             if wish.drained.contains(id) { layout.brokers[index].state = .leaving }
         }
         let (meant, open) = (Set(partitions), layout.brokers.count { $0.state == .open })
+        let closed = Set(layout.brokers.filter { $0.state == .closed }.map(\.id))
         var counts: [TopicPartition: Int] = [:]
         for (place, topic) in layout.topics.enumerated() {
             layout.topics[place].partitions = topic.partitions.map { partition in
@@ -70,8 +71,10 @@ package struct ReassignmentPlan {
                     meant.contains(id)
                     && (wish.drained.isEmpty || !wish.drained.isDisjoint(with: partition.replicas))
                 partition.replicaCount = wish.count ?? partition.replicaCount
-                if Self.shrinks(id), !wish.drained.isEmpty, wish.count == nil, open > 0 {
-                    partition.replicaCount = min(partition.replicaCount, open)
+                if Self.shrinks(id), !wish.drained.isEmpty, wish.count == nil {
+                    // A broker that is down for now keeps its replica.
+                    let room = open + partition.replicas.count { closed.contains($0) }
+                    partition.replicaCount = min(partition.replicaCount, max(room, 1))
                 }
                 counts[id] = partition.replicaCount
                 return partition
