@@ -70,8 +70,10 @@ package struct AuditEvent: Equatable, Sendable {
     /// An event as a gateway has reported it; nil unless a gateway can have such a one.
     package init?(line: Bytes, via gateway: String) {
         let known = [nil, Self.registryRequest, Self.connectRequest, Self.lossRequest]
+        let subjects = ["subject", "registry", "connector", "path"]
         guard line.count <= 64 << 10, let event = AuditEvent(line: line), event.node == nil,
-            known.contains(event.request)
+            known.contains(event.request), event.changes.count <= 1,
+            event.changes.allSatisfy({ subjects.contains($0.type) && $0.topic == nil })
         else { return nil }
         self = event
         via = gateway.clippedForAudit

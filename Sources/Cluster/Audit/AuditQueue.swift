@@ -33,10 +33,20 @@ package struct AuditQueue: Sendable {
             })
     }
 
-    /// Returns the event that counts those which were lost; nil if none was.
-    package mutating func remove(_ batch: [Bytes]) -> AuditEvent? {
+    /// Counts the batch as lost.
+    package mutating func giveUp(_ batch: [Bytes]) {
+        drop(batch)
+        lostCount += batch.count
+    }
+
+    private mutating func drop(_ batch: [Bytes]) {
         lines.removeFirst(batch.count)
         bytes -= batch.reduce(0) { $0 + $1.count }
+    }
+
+    /// For a batch that was written. Returns the event that counts those which were lost; nil if none was.
+    package mutating func remove(_ batch: [Bytes]) -> AuditEvent? {
+        drop(batch)
         guard lostCount > 0 else { return nil }
         var loss = AuditEvent(AuditEvent.lossRequest, of: .unknown, .failure)
         loss.count = exchange(&lostCount, with: 0)

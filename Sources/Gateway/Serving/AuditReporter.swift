@@ -6,6 +6,7 @@ internal import ApusWireProtocol
 /// Gives the gateway's audit events to a broker, which writes them to the audit topic. No request waits for it.
 final class AuditReporter: Sendable {
     private static let retryMilliseconds: Int64 = 1000
+    private static let quietFailures = 10
 
     private let trail: AuditTrail
     private let cluster: Cluster
@@ -31,22 +32,27 @@ final class AuditReporter: Sendable {
 
     /// Also returns when it is cancelled.
     func run() async {
-        var (turn, hasWarned) = (0, false)
+        var (turn, failures, hasWarned) = (0, 0, false)
+        func warn(_ text: String) { if !exchange(&hasWarned, with: true) { log(.warn, text) } }
         for await _ in arrivals.stream {
             while !Task.isCancelled, case let lines = queue.withLock({ $0.batch }), !lines.isEmpty {
-                guard let code = await send(lines, turn: turn) else {
-                    turn += 1
+                switch await send(lines, turn: turn) {
+                case .noError?:
+                    (failures, hasWarned) = (0, false)
+                    if let loss = queue.withLock({ $0.remove(lines) }) { trail.write(loss) }
+                case nil, .throttlingQuotaExceeded?:
+                    (turn, failures) = (turn + 1, failures + 1)
+                    if failures == Self.quietFailures {
+                        warn("audit events wait, because no broker takes them")
+                    }
                     await cluster.pause(milliseconds: Self.retryMilliseconds)
-                    continue
-                }
-                if code != .noError, !exchange(&hasWarned, with: true) {
-                    log(
-                        .warn,
+                case let code?:
+                    queue.withLock { $0.giveUp(lines) }
+                    warn(
                         "audit events are only in this log, because a broker refuses them (\(code)); "
                             + "the gateway needs Write on \(topic) if that is its usual topic, and else Alter on the cluster"
                     )
                 }
-                if let loss = queue.withLock({ $0.remove(lines) }) { trail.write(loss) }
             }
         }
     }

@@ -221,15 +221,16 @@ internal import Testing
         "a gateway needs Write on its topic, reports only its own kinds of event, and is named in them"
     )
     func gateway() async throws {
-        func line(_ request: String) -> [Bytes] {
+        func line(_ request: String, about type: String = "subject") -> [Bytes] {
             let alice = AuditEvent.Client(principal: "User:alice", address: "192.0.2.1", id: nil)
             var event = AuditEvent(
-                request, of: alice, .success, [AuditChange("delete", "subject", "s")])
+                request, of: alice, .success, [AuditChange("delete", type, "s")])
             event.via = "User:root"
             return [event.line]
         }
-        await desk("acl add --allow User:bob --operation write --topic orders")
-        for topic in ["orders", "_schemas"] {
+        for topic in ["orders", "_schemas"] { await desk("produce \(topic)", input: "{}\n") }
+        await desk("acl add --allow User:bob --operation write --topic orders --topic _apus-none")
+        for topic in ["orders", "_schemas", "_apus-none"] {
             #expect(
                 try await report(line("SchemaRegistry"), from: topic, asBob: true)
                     == .clusterAuthorizationFailed)
@@ -243,6 +244,13 @@ internal import Testing
             try await rows("--user alice") == [
                 "User:alice via User:bob 192.0.2.1 - SchemaRegistry success delete subject s"
             ])
+        #expect(
+            try await report(line("Connect", about: "topic"), from: "_schemas", asBob: true)
+                == .invalidRequest)
+        let flood = Array(repeatElement(line("Connect"), count: 3000).joined())
+        var codes: [ErrorCode?] = []
+        for _ in 0..<7 { codes.append(try await report(flood, from: "_schemas", asBob: true)) }
+        #expect(codes.first == .noError && codes.last == .throttlingQuotaExceeded)
     }
 
     @Test("the topic drops its oldest events at its size")

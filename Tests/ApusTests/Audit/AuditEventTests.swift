@@ -61,6 +61,10 @@ internal import Testing
         let next = queue.batch
         let none = queue.remove(next)
         #expect(next.map(\.text) == ["kl"] && none == nil && queue.batch.isEmpty)
+        queue.add(Bytes("mn"))
+        queue.giveUp(queue.batch)
+        let later = queue.remove([])
+        #expect(later?.count == 1)
     }
 
     @Test("harmless refusals hide none of another API")

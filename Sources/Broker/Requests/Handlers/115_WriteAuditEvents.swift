@@ -12,7 +12,32 @@ struct WriteAuditEventsHandler: RequestHandler {
     /// Well above a batch of `AuditQueue`, and below the topic's limit.
     private static let byteLimit = 900 << 10
 
-    let topic: AuditAppend
+    /// The bytes that a gateway's principal may report in a period, so that it cannot soon push other events out.
+    private static let (allowance, periodMilliseconds) = (4 << 20, Int64(3_600_000))
+    /// Further principals share one allowance.
+    private static let principalLimit = 100
+
+    private final class Spending: Sendable {
+        let state = Guarded((bytes: [ExactString: Int](), end: MonotonicTime(nanoseconds: .min)))
+    }
+
+    private let topic: AuditAppend
+    private let spending = Spending()
+
+    init(topic: AuditAppend) { self.topic = topic }
+
+    private func spend(_ bytes: Int, of principal: String) -> Bool {
+        let now = topic.world.clock.monotonic()
+        return spending.state.withLock { state in
+            if now >= state.end { state = ([:], now.adding(milliseconds: Self.periodMilliseconds)) }
+            let hasOwn =
+                state.bytes[principal.exact] != nil || state.bytes.count < Self.principalLimit
+            let key = (hasOwn ? principal : "").exact
+            guard state.bytes[key, default: 0] + bytes <= Self.allowance else { return false }
+            state.bytes[key, default: 0] += bytes
+            return true
+        }
+    }
 
     static func isMetered(_ request: WriteAuditEventsRequest, version _: Int16) -> Bool {
         request.gatewayTopic != nil
@@ -38,6 +63,9 @@ struct WriteAuditEventsHandler: RequestHandler {
         guard events.count == lines.count else {
             return answer(Refusal(.invalidRequest, "These are not the events of a gateway."))
         }
+        guard spend(events.reduce(0) { $0 + $1.line.count }, of: "\(call.head.principal)") else {
+            return answer(Refusal(.throttlingQuotaExceeded, "A gateway may report 4 MiB an hour."))
+        }
         for event in events { call.rules.audit?.trail.passOn(event) }
         answer(nil)
     }
@@ -48,6 +76,7 @@ extension WriteAuditEventsRequest: GuardedRequest, RoutineRequest {
     func restrict(to access: Access) -> Verdict<WriteAuditEventsResponse> {
         guard let name = gatewayTopic else { return access.require(.clusterAction) }
         let isUsual = ["_schemas", "_apus-"].contains { name.utf8.starts(with: $0.utf8) }
-        return isUsual && access.allows(.write, .topic(name)) ? .allowed : access.require(.alter)
+        return isUsual && access.image.topic(named: name) != nil
+            && access.allows(.write, .topic(name)) ? .allowed : access.require(.alter)
     }
 }
