@@ -15,17 +15,31 @@ package struct BusyClient: Sendable {
 
     private struct Name: Hashable {
         let principal: ExactString?
-        let clientID: ExactString?
+        var clientID: ExactString?
         let address: ExactString
         let isNode: Bool
+
+        /// With a star for the digits at the end of the client id.
+        var withoutNumber: Name {
+            guard let id = clientID?.text else { return self }
+            let digits = id.reversed().prefix { $0.isASCII && $0.isNumber }.count
+            var name = self
+            if digits > 0 { name.clientID = "\(id.dropLast(digits))*".exact }
+            return name
+        }
     }
 
+    /// So many numbered clients share a line.
+    private static let familySize = 25
+
+    private let name: Name
+
     /// nil in the sum of all clients that are not listed.
-    package let principal: String?
+    package var principal: String? { name.principal?.text }
     /// nil in a sum of several clients.
-    package let clientID: String?
-    package let address: String
-    package let isNode: Bool
+    package var clientID: String? { name.clientID?.text }
+    package var address: String { name.address.text }
+    package var isNode: Bool { name.isNode }
     /// Its name and version; empty if the client has not said them.
     package private(set) var software = ""
     package private(set) var requests = 0.0
@@ -64,31 +78,41 @@ package struct BusyClient: Sendable {
 
     /// Sums up the responses of several brokers. Clients with a sign come first, and then the busiest.
     package static func ranked(_ responses: [DescribeClientLoadResponse]) -> [BusyClient] {
-        var places: [Name: Int] = [:]
-        var clients: [BusyClient] = []
-        for response in responses {
-            for load in response.clients {
-                let name = Name(
-                    principal: load.principal?.exact, clientID: load.clientId?.exact,
-                    address: load.address.exact, isNode: load.isNode)
-                let place = places[name] ?? clients.count
-                if place == clients.count {
-                    places[name] = place
-                    clients.append(BusyClient(named: load))
-                }
-                clients[place].add(load, seconds: Double(max(response.windowMs, 1000)) / 1000)
-            }
-        }
+        let single = sums(of: responses) { $0 }
+        // A program that creates a client for each job numbers their ids, and none of them stands out alone.
+        let brief = single.filter { $0.signs.isEmpty && $0.connections > 0 && $0.requests < 5 }
+        let families = Dictionary(grouping: brief.map(\.name), by: \.withoutNumber)
+        let joined = Set(families.values.filter { $0.count >= familySize }.joined())
+        let clients =
+            joined.isEmpty
+            ? single : sums(of: responses) { joined.contains($0) ? $0.withoutNumber : $0 }
         let ranks = clients.map { ($0.signs.isEmpty ? 0 : 1, $0.weight) }
         return clients.indices.sorted { ranks[$0] > ranks[$1] }.map { clients[$0] }
     }
 
-    private init(named load: DescribeClientLoadResponse.ClientLoad) {
-        principal = load.principal
-        clientID = load.clientId
-        address = load.address
-        isNode = load.isNode
+    private static func sums(of responses: [DescribeClientLoadResponse], as line: (Name) -> Name)
+        -> [BusyClient]
+    {
+        var places: [Name: Int] = [:]
+        var clients: [BusyClient] = []
+        for response in responses {
+            for load in response.clients {
+                let name = line(
+                    Name(
+                        principal: load.principal?.exact, clientID: load.clientId?.exact,
+                        address: load.address.exact, isNode: load.isNode))
+                let place = places[name] ?? clients.count
+                if place == clients.count {
+                    places[name] = place
+                    clients.append(BusyClient(name: name))
+                }
+                clients[place].add(load, seconds: Double(max(response.windowMs, 1000)) / 1000)
+            }
+        }
+        return clients
     }
+
+    private init(name: Name) { self.name = name }
 
     /// A request counts as much as 16 KiB of records.
     private var weight: Double { requests + (bytesIn + bytesOut) / 16_384 }

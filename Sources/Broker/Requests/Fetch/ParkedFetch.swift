@@ -65,6 +65,8 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     private var reading: FetchReading { state.reading }
     private let sessions: FetchSessions
     private let longPolls: LongPolls
+    /// It waits so briefly that a response without records counts against its client.
+    private let isImpatient: Bool
     private var loop: any EventLoop { call.connection.loop }
 
     private let bound: LoopBound<State>
@@ -75,8 +77,9 @@ final class ParkedFetch: PartitionWaiter, Sendable {
     /// - Parameter outcome: what the fetch has found so far, which is not enough.
     init(
         _ call: Call<FetchResponse>, _ reading: FetchReading, after outcome: FetchOutcome,
-        sessions: FetchSessions, longPolls: LongPolls
+        sessions: FetchSessions, longPolls: LongPolls, isImpatient: Bool
     ) {
+        self.isImpatient = isImpatient
         self.call = call
         self.sessions = sessions
         self.longPolls = longPolls
@@ -217,6 +220,7 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             guard outcome.isEnough || isLast || isOverdue && !outcome.isChecking else {
                 return note(outcome)
             }
+            if isImpatient { call.countIfEmpty(outcome) }
             sessions.answer(call, reading, &outcome)
         } else if reading.plan.hasQuiet {
             reading.plan.table?.abandon(reading.plan)
@@ -243,5 +247,11 @@ final class ParkedFetch: PartitionWaiter, Sendable {
             if checking.contains(target) { state.checking.insert(target) }
             state.sources[place].byteCount = outcome.byteCount(at: target)
         }
+    }
+}
+
+extension Call<FetchResponse> {
+    @inline(__always) func countIfEmpty(_ outcome: borrowing FetchOutcome) {
+        if outcome.byteCount == 0, !outcome.isForFollower { count(ClientCounts(emptyFetches: 1)) }
     }
 }

@@ -134,16 +134,13 @@ struct FetchHandler: RequestHandler {
         _ call: Call<FetchResponse>, _ reading: FetchReading, _ outcome: inout FetchOutcome,
         maxWait: Int32
     ) {
-        if outcome.byteCount == 0, !outcome.isChecking, !outcome.isForFollower,
-            outcome.isEnough || maxWait < ClientCounts.patientMilliseconds
-        {
-            call.count(ClientCounts(emptyFetches: 1))
-        }
         if outcome.isEnough || maxWait <= 0 && !outcome.isChecking {
+            call.countIfEmpty(outcome)
             return sessions.answer(call, reading, &outcome)
         }
         let parked = ParkedFetch(
-            call, reading, after: outcome, sessions: sessions, longPolls: longPolls)
+            call, reading, after: outcome, sessions: sessions, longPolls: longPolls,
+            isImpatient: maxWait < ClientCounts.patientMilliseconds)
         let loop = call.connection.loop
         if reading.follower == nil, view.liveness.movesReaders { disconnectSoon(call.connection) }
         loop.enter {

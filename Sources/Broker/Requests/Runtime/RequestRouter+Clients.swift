@@ -24,7 +24,7 @@ extension RequestRouter {
         let name = ClientName(
             principal: ClientName.shortened(head.principal.description).exact,
             clientID: ClientName.shortened(head.clientID ?? "").exact, address: address,
-            isNode: Self.isOfNode(clientID: head.clientID)
+            isNode: Self.isOfThisCluster(clientID: head.clientID)
                 && rules.access?.isNode(head.principal, at: address) != false)
         let meter = ledger.value.meter(of: name, on: connection.id)
         _ = meter.countRequest(bytes: bytes)
@@ -82,7 +82,8 @@ extension Call {
 
     /// On the connection's loop.
     func countResponse(_ payloads: [Payload], _ errors: AnswerErrors?) {
-        let error = errors?.codes.first
+        // That one is a step of every join.
+        let error = errors?.codes.first { $0 != ErrorCode.memberIdRequired.rawValue }
         var counts = ClientCounts(
             errors: error == nil ? 0 : 1, rebalances: isRebalance && error == nil ? 1 : 0)
         if head.apiKey != .produce {

@@ -12,10 +12,26 @@ extension RequestRouter {
         "apus-quorum", "apus-broker", "apus-controller", "apus-balancer",
     ]
 
+    /// What stands between `apus` and a node's id.
+    private static let nodeUses = [
+        "audit", "clock", "dead-letters", "hanging-transactions", "keeper", "lag", "markers",
+        "repair", "replica",
+        "share-states", "survey", "transactions",
+    ]
+
     /// Whether a request has a client id such as `apus-replica-1`, or Kafka's `broker-1-fetcher-0`.
     static func hasClientIDOfNode(_ frame: Bytes) -> Bool {
         var reader = ByteReader(frame, elements: 100)
         return isOfNode(clientID: (try? RequestHeader(from: &reader))?.clientId)
+    }
+
+    /// The same for exactly the ids that this cluster's nodes use, so that no client's load is taken for theirs. A standby is a client.
+    static func isOfThisCluster(clientID: String?) -> Bool {
+        guard let id = clientID, isOfNode(clientID: id) else { return false }
+        let words = id.split(separator: "-")
+        if words.count <= 2 { return true }
+        if words[0] == "broker" { return words[2] == "fetcher" || words[2] == "txn" }
+        return nodeUses.contains(words.dropFirst().dropLast().joined(separator: "-"))
     }
 
     static func isOfNode(clientID: String?) -> Bool {

@@ -92,6 +92,15 @@ struct ClientLoadTests {
         #expect(app.requests == 5 && app.batches == 3 && app.emptyFetches == 0 && app.errors == 0)
     }
 
+    @Test(
+        "only the ids that nodes use are theirs",
+        arguments: ["apus-orders-1", "broker-7-feed", "apus-standby-1"])
+    func lookalike(id: String) throws {
+        let fixture = try broker()
+        _ = try connect(fixture, as: id).call(fetchRequest("t", from: 0), version: 11)
+        #expect(try loads(fixture).first { $0.clientId == id }?.isNode == false)
+    }
+
     @Test("a flood of client ids is summed up, loses no request, and pushes no busy client out")
     func manyClientIDs() throws {
         let fixture = try broker()
@@ -271,6 +280,16 @@ struct ClientLoadTests {
                 "idle 0: ",
             ])
         #expect(ranked[3].throttledPercent == 25)
+
+        let brief = (1...120).map {
+            load("producer-\($0)") { ($0.requests, $0.connections) = (4, 1) }
+        }
+        let loud = load("producer-0") { ($0.requests, $0.connections) = (2000, 1) }
+        #expect(
+            BusyClient.ranked([response(seconds: 20, brief + [loud])]).map {
+                "\($0.clientID ?? ""): \($0.remark)"
+            }
+                == ["producer-*: reconnecting", "producer-0: "])
     }
 
     @Test("apus top keeps a client's text on its line, sorts before it cuts, and sums up the nodes")
