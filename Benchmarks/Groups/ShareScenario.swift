@@ -21,6 +21,8 @@ struct ShareScenario: Scenario {
         "group.share.max.partition.max.record.locks=10000",
         "group.share.partition.max.record.locks=10000",
         "group.initial.rebalance.delay.ms=0",
+        // The rows with retries measure the work of a retry, not its wait.
+        "group.share.retry.backoff.ms=0",
     ]
 
     /// What it took to get through the partition once.

@@ -215,6 +215,11 @@ internal import Testing
             ]
         }
         try await script.send(
+            ResendShareRecordsRequest.self, "resend-records group jobs events 0 count to 0"
+        ) {
+            ($0.groupId, $0.topic) = ("jobs", "events")
+        }
+        try await script.send(
             DeleteShareGroupOffsetsRequest.self, "delete-offset group jobs events"
         ) {
             ($0.groupId, $0.topics) = ("jobs", [.with { $0.topicName = "events" }])

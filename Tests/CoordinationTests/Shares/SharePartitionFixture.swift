@@ -18,6 +18,9 @@ final class SharePartitionFixture {
     private(set) var now = MonotonicTime(nanoseconds: 0)
     /// What `share.auto.offset.reset` resolves to.
     var resetOffset = Offset.zero
+    /// The due times of the log's records, in milliseconds since the start.
+    var due: [DueRecord] = []
+    private(set) var scan: ClosedRange<Int64>?
     var readError: ErrorCode?
     private(set) var write: SharePartitionState?
     private(set) var writeCount = 0
@@ -44,6 +47,7 @@ final class SharePartitionFixture {
     }
 
     func step(_ input: (inout SharePartition) -> Void = { _ in }) {
+        machine.wallTime = Timestamp(now.nanoseconds / 1_000_000)
         input(&machine)
         for effect in machine.takeEffects(at: now) {
             switch effect {
@@ -57,6 +61,9 @@ final class SharePartitionFixture {
             case .writeLetters(let ranges, _):
                 precondition(letters == nil, "two batches of letters at a time")
                 letters = ranges
+            case .scan(let offsets, _):
+                precondition(scan == nil, "two scans at a time")
+                scan = offsets
             case .setTimer(let time): timer = min(timer ?? time, time)
             case .wake: wakeCount += 1
             case .respond(let replies, let refusal): for reply in replies { reply(refusal) }
@@ -71,7 +78,7 @@ final class SharePartitionFixture {
         var loan = ShareLoan()
         let demand = ShareDemand(
             member: member.exact, maximumRecords: count, isExact: isExact, batchSize: batchSize)
-        step { loan = $0.acquire(from: log, demand, at: now) }
+        step { loan = $0.acquire(from: log, dueRecords: due, demand, at: now) }
         return loan
     }
 
@@ -128,6 +135,22 @@ final class SharePartitionFixture {
         step { $0.didWriteLetters(ranges, count: failed ? 0 : .max, at: now) }
     }
 
+    /// Ends the scan that is under way, after so many offsets at most.
+    func finishScan(reading count: Int64 = 1 << 40) {
+        guard let offsets = scan.take() else { return }
+        let end = min(offsets.upperBound, offsets.lowerBound + count - 1)
+        let found = due.filter { offsets.contains($0.offset) && $0.offset <= end }
+        step { $0.didScan(.success((found, end)), at: now) }
+    }
+
+    /// Ends all scans and writes that follow from each other.
+    func settle() {
+        while scan != nil || write != nil {
+            finishScan()
+            finishWrite()
+        }
+    }
+
     func wait(_ milliseconds: Int64) {
         now = now.adding(milliseconds: milliseconds)
         guard let time = timer, time <= now else { return }
@@ -139,11 +162,14 @@ final class SharePartitionFixture {
     func changeLeader() {
         machine = SharePartition(leaderEpoch: .zero, settings: machine.settings)
         (write, letters, timer) = (nil, nil, nil)
+        scan = nil
     }
 
     /// As DescribeShareGroupOffsets computes it.
     var lag: Int64 {
         (log.last?.last.rawValue ?? -1) + 1 - stored.startOffset.rawValue
-            - Int64(stored.deliveryCompleteCount)
+            - (held?.settledCount ?? Int64(stored.deliveryCompleteCount))
     }
+
+    var held: HeldRecords? { stored.summary(at: machine.wallTime).held }
 }

@@ -185,7 +185,9 @@ private struct ModelRun {
         }
         let differing = deliverable.filter { offset in
             let (found, expected) = (actual[offset], records[offset])
-            return offset < window.start
+            // Behind a record that waits, finished neighbours are joined, and forget their counts.
+            let isJoined = found.state == .archived && found.count == .max
+            return offset < window.start || isJoined
                 ? !expected.state.isFinished
                 : (found.state, found.count) != (expected.state, expected.count)
         }

@@ -30,6 +30,7 @@ import Testing
         let share = Fixture([0...9, 10...19, 20...29])
         share.fetch(20)
         share.acknowledge(3...4, .release)
+        share.wait(500)
         let loan = share.loan(to: "b")
         #expect(loan.batches == [0..<1, 2..<3] && loan.recordCount == 12)
     }
@@ -41,6 +42,7 @@ import Testing
         share.acknowledge(1...118, .accept)
         #expect(share.fetch() == [])
         share.acknowledge(119...119, .release)
+        share.wait(500)
         #expect(share.fetch() == ["119-119×2"])
         let before = share.wakeCount
         share.acknowledge(0...0, .accept)
@@ -48,16 +50,17 @@ import Testing
         #expect(share.fetch() == ["120-179×1"])
     }
 
-    @Test("redelivery narrows, the last attempt is made alone, and then the record is archived")
+    @Test("redelivery narrows, the last attempt is made alone, and then the record is kept")
     func narrowing() {
         let share = Fixture([0...7, 8...15], stored: [(0...7, .available, 3)])
         #expect(share.fetch() == ["0-3×4"])
         #expect(share.fetch() == ["4-5×4"])
         share.acknowledge(0...3, .release)
+        share.wait(13_500)
         #expect(share.fetch() == ["0-0×5"])
         share.acknowledge(0...0, .release)
         share.finishWrites()
-        #expect(share.stored.startOffset == Offset(1))
+        #expect(share.stored.startOffset == .zero && share.held?.keptOffsets == [0, 0])
     }
 
     @Test("a narrowed range is not lent together with others")
@@ -171,8 +174,10 @@ import Testing
         share.wait(20_000)
         #expect(share.acknowledge(1...1, .renew).code == .noError && share.writeCount == 0)
         share.wait(10_000)
+        share.wait(500)
         #expect(share.fetch(by: "b") == ["0-0×2"])
         share.wait(20_000)
+        share.wait(500)
         #expect(share.fetch(by: "b") == ["1-1×2"])
         #expect(share.machine.tally.expired == 2)
     }
@@ -202,6 +207,7 @@ import Testing
         let share = Fixture([0...2, 3...5])
         share.fetch(3)
         share.acknowledge(0...2, .release, .accept, .release)
+        share.wait(500)
         share.finishWrite(.coordinatorNotAvailable)
         #expect(share.fetch(1) == ["0-0×2", "2-2×2"])
         share.acknowledge(0...0, .accept)
@@ -344,6 +350,7 @@ import Testing
         let outcome = share.acknowledge(0...6, .release)
         share.finishWrites()
         #expect(outcome.code == .noError && share.stored.startOffset == Offset(6))
+        share.wait(500)
         #expect(share.fetch() == ["6-6×2"])
     }
 

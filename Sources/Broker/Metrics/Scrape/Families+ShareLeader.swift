@@ -15,7 +15,7 @@ extension ScrapeSource {
                 .count(survey.partitionCount)),
             MetricFamily(
                 "\(prefix)_stalled_partitions", .gauge,
-                "Share partitions whose dead letters or state cannot be written.",
+                "Share partitions whose dead letters or state cannot be written, or that keep too many records.",
                 .count(survey.stalledCount)),
             droppedFamily(totals.dropped),
             MetricFamily(

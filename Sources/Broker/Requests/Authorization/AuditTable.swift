@@ -19,6 +19,7 @@ extension OffsetDeleteRequest: AdministrativeRequest {}
 extension DeleteGroupsRequest: AdministrativeRequest {}
 extension AlterShareGroupOffsetsRequest: AdministrativeRequest {}
 extension DeleteShareGroupOffsetsRequest: AdministrativeRequest {}
+extension ResendShareRecordsRequest: AdministrativeRequest {}
 extension CreateAclsRequest: AdministrativeRequest {}
 extension DeleteAclsRequest: AdministrativeRequest {}
 extension AlterUserScramCredentialsRequest: AdministrativeRequest {}

@@ -105,3 +105,17 @@ extension DeleteShareGroupOffsetsRequest {
         }
     }
 }
+
+extension ResendShareRecordsRequest {
+    func list(
+        into changes: inout AuditChanges, _ response: ResendShareRecordsResponse,
+        before _: MetadataImage
+    ) {
+        let verb = action == ResendAction.discardKept.rawValue ? "discard" : "resend"
+        changes.add(
+            AuditChange(
+                "\(verb)-records", "group", groupId, topic: topic, partition: partition,
+                key: "count", to: "\(response.count)"),
+            code: response.errorCode)
+    }
+}

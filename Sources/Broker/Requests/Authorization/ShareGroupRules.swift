@@ -88,3 +88,15 @@ extension DeleteShareGroupOffsetsRequest: GuardedRequest {
             deny: { ($0.topicName, $0.errorCode) = ($1.topicName, topicDenied) })
     }
 }
+
+extension ResendShareRecordsRequest: GuardedRequest {
+    func restrict(to access: Access) -> Verdict<ResendShareRecordsResponse> {
+        guard access.allows(.read, .group(groupId)) else {
+            return .refused(.error(.groupAuthorizationFailed))
+        }
+        let isAllowed =
+            access.allows(.read, .topic(topic))
+            && targets.allSatisfy { access.allows(.write, .topic($0)) }
+        return isAllowed ? .allowed : .refused(.error(.topicAuthorizationFailed))
+    }
+}

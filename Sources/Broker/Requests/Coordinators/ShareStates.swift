@@ -185,6 +185,7 @@ final class ShareStates: Sendable {
             if count > 1, case .write(let change) = operation,
                 case .write(var merged)? = state.queues[key]?.last?.operation,
                 merged.stateEpoch == change.stateEpoch, merged.leaderEpoch == change.leaderEpoch,
+                merged.sequence == 0, change.sequence == 0,
                 merged.ranges.count + change.ranges.count <= Self.mergeLimit
             {
                 merged.merge(change)

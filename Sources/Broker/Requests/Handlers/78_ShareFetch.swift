@@ -18,6 +18,7 @@ internal import ApusWireProtocol
 /// - Records that have failed often come without any others, also of other partitions.
 /// - Any fetch chooses the start offsets that are still open, even if it has no room for records.
 /// - The leader archives control batches and the gaps between batches itself.
+/// - Records that are not due, wait for a retry or are kept, are not acquired, even if their batch is sent.
 /// - A client that is over its fetch quota is answered at once, and acquires nothing.
 /// - A partition without share state gets UNKNOWN_TOPIC_OR_PARTITION. While the share coordinator cannot be
 ///   reached, a partition has no records and no error.

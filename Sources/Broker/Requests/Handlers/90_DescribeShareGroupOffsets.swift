@@ -11,6 +11,7 @@ internal import ApusWireProtocol
 ///
 /// - The start offset is -1 in a partition that the group has not read yet, or that does not exist.
 /// - The lag is -1 then too, and also while the partition's leader does not tell its latest offset.
+/// - Tagged fields of Apus count the records that wait or are kept. Those that are kept or not due are not lag.
 /// - A group or partition that is named again is passed over.
 struct DescribeShareGroupOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
@@ -135,6 +136,9 @@ extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePar
         case .success(let state):
             (startOffset, leaderEpoch) = (state.startOffset.rawValue, state.leaderEpoch.rawValue)
             lag = latest.flatMap { state.lag(behind: $0.offset, skipping: $0.gaps.ranges) } ?? -1
+            guard let held = state.held else { return }
+            (waitingCount, nextTime) = (held.waitingCount, held.nextTime.rawValue)
+            (keptCount, keptOffsets) = (held.keptCount, held.keptOffsets)
         }
     }
 }

@@ -133,7 +133,11 @@ struct ProduceValidation {
     private var rules: RecordRules {
         var rules = RecordRules()
         rules.requiresKeys = topic.compacts
+        rules.now = now
+        rules.longestWait = min(
+            topic.lifetime < 0 ? .max : topic.lifetime, QueueHeaders.longestWait)
         if topic.timestampType == .createTime {
+            rules.waitsFromTimestamp = topic.agesFromTimestamp && topic.lifetime >= 0
             rules.earliest = now.advanced(by: -topic.timestampBeforeMaxMilliseconds)
             rules.latest = now.advanced(by: topic.timestampAfterMaxMilliseconds)
         }

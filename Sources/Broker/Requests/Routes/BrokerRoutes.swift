@@ -201,6 +201,7 @@ package enum BrokerRoutes {
                     latestOffsets: coordinators.latestOffsets, view: view)),
             Route(AlterShareGroupOffsetsHandler(groups: groups, view: view)),
             Route(DeleteShareGroupOffsetsHandler(groups: groups, view: view)),
+            Route(ResendShareRecordsHandler(shares: shares)),
             Route(
                 StreamsGroupHeartbeatHandler(
                     groups: groups, topics: coordinators.streamsTopics, view: view)),

@@ -5,6 +5,21 @@ internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusWireProtocol
 
+/// The headers that a broker gives a dead letter.
+enum LetterHeaders {
+    static let prefix = "__dlq.errors."
+    /// In a letter without a copy. Its offset means another record once the topic is created again.
+    static let topicID = "__apus.topic.id"
+
+    /// Whether a header goes from a record into its letter, and back.
+    static func isOfApplication(_ header: RecordHeader) -> Bool {
+        let name = header.key
+        let hasPrefix =
+            name.count >= prefix.utf8.count && name.slice(0..<prefix.utf8.count) == Bytes(prefix)
+        return !hasPrefix && name != Bytes(topicID) && !QueueHeaders.contains(name)
+    }
+}
+
 /// Dead letters that are still to be written, and how they are cut into record batches.
 ///
 /// A letter has no copy of its record if that is too large for the topic, deleted or unreadable. Its
@@ -33,9 +48,6 @@ struct DeadLetterBatches: Sendable {
     private static let (batchOverhead, recordOverhead, headerOverhead) = (61, 28, 6)
     /// How many records of a stored batch are kept at once.
     private static let originalLimit: Int64 = 10_000
-
-    /// A copy cannot be decoded without these, which name the schemas of its key and value.
-    private static let schemaHeaders = [Bytes("__key_schema_id"), Bytes("__value_schema_id")]
 
     private var letters: ArraySlice<DeadLetter>
     private let key: SharePartitionKey
@@ -96,7 +108,7 @@ struct DeadLetterBatches: Sendable {
             var original = originals.records[letter.first]
             var headers = headers(
                 of: letter, notCopied: source != nil && original == nil ? originals.absence : nil)
-            headers += original?.headers.filter { Self.schemaHeaders.contains($0.key) } ?? []
+            headers += original?.headers.filter(LetterHeaders.isOfApplication) ?? []
             if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
                 if originals.codec != .none, count > 0 { break }
                 if let bytes = try compressed(original, headers, like: originals.codec, at: now) {
@@ -162,11 +174,13 @@ struct DeadLetterBatches: Sendable {
             case .deleted: "Offset was deleted before it could be delivered again."
             }
         if let reason { message += " The record was not copied: \(reason)." }
+        let hasCopy = source != nil && reason == nil
         return [
             ("topic", topic), ("partition", "\(key.partition.rawValue)"),
             ("offset", "\(letter.first.rawValue)"), ("group", key.group.text),
             ("delivery.count", "\(letter.deliveryCount)"), ("message", message),
-        ].map { RecordHeader("__dlq.errors.\($0)", Bytes($1)) }
+        ].map { RecordHeader(LetterHeaders.prefix + $0, Bytes($1)) }
+            + (hasCopy ? [] : [RecordHeader(LetterHeaders.topicID, Bytes("\(key.topic)"))])
     }
 
     private static func size(_ original: Record?, _ headers: [RecordHeader]) -> Int {

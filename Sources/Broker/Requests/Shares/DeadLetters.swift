@@ -26,7 +26,7 @@ struct DeadLetters: Sendable {
     typealias Progress = @Sendable (_ letterCount: Int) -> Void
 
     private let view: CurrentView
-    private let peers: PeerDirectory
+    let peers: PeerDirectory
     private let creation: TopicCreation
     private let world: World
 
@@ -80,7 +80,7 @@ struct DeadLetters: Sendable {
         let now = view.now
         let topic = try now.deadLetterTopic(named: name)
         let source = try now.topicName(key.topic)
-        let limits = now.configuration(ofDeadLetterTopic: name)
+        let limits = now.configuration(ofTopic: name)
         let batches = DeadLetterBatches(
             letters, of: key, topic: source,
             copiesFrom: settings.copiesDeadLetters
@@ -118,7 +118,7 @@ struct DeadLetters: Sendable {
     }
 
     /// On a background thread.
-    private func produce(_ batch: Bytes, to target: TopicPartition, _ done: @escaping Done) {
+    func produce(_ batch: Bytes, to target: TopicPartition, _ done: @escaping Done) {
         let request = ProduceRequest(own: batch, to: target, acks: -1)
         let now = view.now
         let leader = now.image.partition(target)?.leader ?? .none
@@ -147,7 +147,7 @@ extension ClusterView {
         if let problem = defaults.problem(withDeadLetterTopic: name) { return problem }
         if defaults.createsDeadLetterTopics, image.topic(named: name) == nil { return nil }
         do throws(Refusal) { _ = try deadLetterTopic(named: name) } catch { return error.message }
-        guard configuration(ofDeadLetterTopic: name).compacts else { return nil }
+        guard configuration(ofTopic: name).compacts else { return nil }
         return "the dead-letter topic \(name) is compacted, so it refuses letters without a key"
     }
 
@@ -164,7 +164,7 @@ extension ClusterView {
         return topic
     }
 
-    fileprivate func configuration(ofDeadLetterTopic name: String) -> TopicConfiguration {
+    func configuration(ofTopic name: String) -> TopicConfiguration {
         TopicConfiguration(
             overrides: image.configuration(of: ConfigResource(.topic, name)).dictionary,
             broker: settings)

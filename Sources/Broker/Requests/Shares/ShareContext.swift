@@ -2,6 +2,7 @@ package import ApusGroupsAndTransactions
 internal import ApusMetadata
 internal import ApusNetworking
 package import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusReplication
 internal import ApusSettings
 
@@ -13,6 +14,7 @@ final class ShareContext: Sendable {
     let deadLetters: DeadLetters
     let checks: ReadChecks
     let damage: DamageWatch
+    let decompression = DecompressionPool()
     let totals = Guarded(ShareTotals())
 
     init(

@@ -58,20 +58,22 @@ package final class ShareLeader: Sendable {
                 : try table.advance(request.member, epoch: request.epoch, changes: request.changes)
         }
         if request.acknowledged.isEmpty {
-            carryOut(change)
+            carryOut(change, of: request.member)
             return then(change, [])
         }
         let (loop, access) = (connection.loop, Self.access(of: head, connection, rules))
         let results = Gathered<ShareResult>(request.acknowledged.count) { results in
             loop.execute { then(change, results) }
         }
+        let parting = Set(change.dropped.map(\.key))
         for (position, item) in request.acknowledged.enumerated() {
             let reply: SharePartition.Reply = { [key = item.key] in
                 results.put(ShareResult(key, acknowledgeError: $0), at: position)
             }
             do throws(Refusal) {
                 _ = try LedPartition(item.key, in: cluster, access: access)
-                let acknowledgements = try item.acknowledgements.get()
+                var acknowledgements = try item.acknowledgements.get()
+                acknowledgements.isParting = change.session == nil || parting.contains(item.key)
                 guard let driver = partitions[item.key] else { throw SharePartition.notLoaded }
                 driver.acknowledge(acknowledgements, by: request.member.id, on: loop, reply: reply)
             } catch {
@@ -79,8 +81,21 @@ package final class ShareLeader: Sendable {
             }
         }
         // After the acknowledgements, so that closing releases only the other records.
-        carryOut(change)
+        carryOut(change, of: request.member)
     }
+
+    /// Sends kept records again, or discards them. Unless this throws, the order gets its reply, on any thread.
+    func submit(
+        _ order: SharePartition.KeptOrder, to key: SharePartitionKey, on loop: any EventLoop
+    ) throws(Refusal) {
+        let cluster = view.now
+        let driver = try partitions.attach(
+            key, to: try LedPartition(key, in: cluster), in: cluster, on: loop)
+        defer { driver.detach() }
+        try driver.step { (machine, now) throws(Refusal) in try machine.submit(order, at: now) }
+    }
+
+    var context: ShareContext { partitions.context }
 
     /// The share partitions of a session, loaded if necessary, or why they cannot be fetched.
     func sources(
@@ -110,7 +125,13 @@ package final class ShareLeader: Sendable {
                 principal: head.principal, address: connection.peerAddress, id: head.clientID))
     }
 
-    private func carryOut(_ change: ShareSessionTable.Change) {
+    /// - Parameter member: nil if its session has ended.
+    private func carryOut(_ change: ShareSessionTable.Change, of member: ShareMember? = nil) {
+        if let member, change.session != nil {
+            for partition in change.dropped {
+                partition.driver?.advance { machine, _ in machine.memberLeft(member.id) }
+            }
+        }
         if let session = change.ended {
             session.end()
             for partition in change.released {
@@ -178,7 +199,10 @@ package final class ShareLeader: Sendable {
     /// The loaded share partitions, those that are stalled, and their records that wait for dead letters.
     package func survey() -> (partitionCount: Int, stalledCount: Int, archivingCount: Int) {
         let all = partitions.all
-        let stalled = all.map(\.stall).count { $0.letters != nil || $0.state != nil }
+        let stalled = all.count { driver in
+            let stall = driver.stall
+            return stall.letters != nil || stall.state != nil || driver.keepsTooMany
+        }
         return (all.count, stalled, all.reduce(0) { $0 + $1.archivingCount })
     }
 
@@ -188,13 +212,16 @@ package final class ShareLeader: Sendable {
         let cluster = view.now
         guard SupportedFeatures.hasShareGroups(cluster.image) else { return [] }
         var (found, named) = ([ListGroupsResponse.Trouble](), Set<ExactString>())
-        func add(_ group: String, topic: String, isStalled: Bool, _ reason: String) {
+        func add(
+            _ group: String, topic: String, isStalled: Bool, isFull: Bool = false, _ reason: String
+        ) {
             guard found.count < Self.troubleLimit, named.insert(group.exact).inserted else {
                 return
             }
             var trouble = ListGroupsResponse.Trouble()
             (trouble.groupId, trouble.deadLetterTopic) = (group, topic)
             (trouble.isStalled, trouble.reason) = (isStalled, reason)
+            trouble.keepsTooMany = isFull
             found.append(trouble)
         }
         for driver in partitions.all where !named.contains(driver.key.group) {
@@ -215,6 +242,10 @@ package final class ShareLeader: Sendable {
                 add(
                     group.text, topic: "", isStalled: true,
                     "its progress cannot be stored: \(error.message)")
+            } else if driver.keepsTooMany {
+                add(
+                    group.text, topic: "", isStalled: true, isFull: true,
+                    "it can keep no more failed records of \(driver.partition.id)")
             }
         }
         for (group, topic, reason) in DeadLetterWatch.problems(in: cluster) {

@@ -30,9 +30,11 @@ struct AcquiredBatches: Sendable {
 extension SharePartitionDriver {
     /// The most bytes of one partition in a response, unless its first batch is longer. Records that come from
     /// the disk are checked this far ahead.
-    private static let longestRead = 1 << 20
-    /// Reads in one hold of the lock that may find only offsets to archive.
-    private static let readLimit = 4
+    static let longestRead = 1 << 20
+    /// Reads in one hold of the lock that may find only offsets to archive or to defer.
+    static let readLimit = 4
+    /// The records that a read covers at least, after one that had none to lend.
+    private static let recordsToPass = 2000
 
     /// nil if there is nothing to acquire now. The next waiter is woken when that may have changed.
     ///
@@ -44,13 +46,17 @@ extension SharePartitionDriver {
         defer { if hasMore { waiters.wakeNext() } }
         let acquired = try step { (machine, now) throws(Refusal) -> (ShareLoan, [FileRegion])? in
             try machine.prepareFetch(at: now)
-            for _ in 0..<Self.readLimit {
+            if machine.holdsRecords, let start = try? logStart() { machine.logStarts(at: start) }
+            for attempt in 0..<Self.readLimit {
                 guard let read = try read(&machine, maxBytes: maxBytes),
                     let region = read.slice.region, region.count <= max(maxBytes, longestBatch)
                 else { return nil }
-                let batches = try checkedBatches(
-                    of: read, recordCount: demand.maximumRecords, among: machine.availableOffsets)
-                let loan = machine.acquire(from: batches.extents, demand, at: now)
+                var batches = try checkedBatches(
+                    of: read,
+                    recordCount: max(demand.maximumRecords, attempt > 0 ? Self.recordsToPass : 0),
+                    among: machine.availableOffsets)
+                let due = try dueRecords(in: &batches, of: region, among: machine.freshOffsets)
+                let loan = machine.acquire(from: batches.extents, dueRecords: due, demand, at: now)
                 if !loan.ranges.isEmpty {
                     let pieces = loan.batches.map { positions in
                         let start = batches.starts[positions.lowerBound]
@@ -107,14 +113,16 @@ extension SharePartitionDriver {
                     }
                     throw error
                 }
-                let start = try partition.listOffset(
-                    at: -2, .uncommitted, in: epoch, for: BrokerID.none)
                 // An offset past the log's end waits for the log to reach it.
-                guard let start = start?.offset, start > offset else { return nil }
+                guard let start = try logStart(), start > offset else { return nil }
                 machine.logStarts(at: start)
             }
         }
         return nil
+    }
+
+    func logStart() throws(Refusal) -> Offset? {
+        try partition.listOffset(at: -2, .uncommitted, in: epoch, for: BrokerID.none)?.offset
     }
 
     /// The first batches of a slice that hold so many `available` records, as far as they may be sent.
@@ -141,7 +149,7 @@ extension SharePartitionDriver {
 }
 
 /// The batches at the start of a slice.
-private struct SliceBatches {
+struct SliceBatches {
     private(set) var extents: [BatchExtent] = []
     /// Where in the slice each batch starts, and where the last one ends.
     private(set) var starts = [0]

@@ -27,6 +27,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     let partition: Partition
     let context: ShareContext
     let waiters = ShareWaiters()
+    let examined = Guarded(ExaminedRecords())
     private let state: Guarded<State>
     /// Set under the lock.
     private let isEnded = Atomic(false)
@@ -61,6 +62,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
     var hasEnded: Bool { isEnded.load(ordering: .relaxed) }
     var epoch: LeaderEpoch { LeaderEpoch(currentEpoch.load(ordering: .relaxed)) }
     var archivingCount: Int { state.withLock { $0.machine.archivingCount } }
+    var keepsTooMany: Bool { state.withLock { $0.machine.keepsTooMany } }
     var stall: (letters: Refusal?, state: Refusal?) { state.withLock { $0.machine.stall } }
 
     /// Whether it is the driver for a request that found this broker leading this partition in this epoch,
@@ -155,6 +157,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
             if hasEnded { throw state.ending }
             followView(&state)
             let now = context.world.clock.monotonic()
+            state.machine.wallTime = dueTime(in: state.view, at: now)
             defer {
                 effects = state.machine.takeEffects(at: now)
                 tally = exchange(&state.machine.tally, with: .init())
@@ -176,6 +179,15 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
         guard let effects else { return }
         for effect in effects { carryOut(effect) }
         cleanUp()
+    }
+
+    /// The time by which records are due: that of most brokers, so that one wrong clock makes none early or late.
+    private func dueTime(in view: ClusterView, at now: MonotonicTime) -> Timestamp {
+        let own = context.world.clock.wall()
+        guard view.image.brokers.count > 1 else { return max(own, Timestamp(0)) }
+        let time = context.view.clocks.time(own: own, at: now)
+        let lead = time.isConfirmed ? time.earliest.rawValue - own.rawValue : 0
+        return Timestamp(max(time.stamp.rawValue + lead, 0))
     }
 
     private func followView(_ state: inout State) {
@@ -223,6 +235,7 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
                 didWrite(error)
             }
         case .writeLetters(let ranges, let settings): writeLetters(ranges, settings)
+        case .scan(let offsets, let readsCommitted): scan(offsets, readsCommitted: readsCommitted)
         case .setTimer(let time):
             scope.execute { [self] in
                 alarm.value.set(noLaterThan: time) { [self] in advance { $0.timerFired(at: $1) } }

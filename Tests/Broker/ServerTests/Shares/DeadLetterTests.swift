@@ -50,6 +50,8 @@ import Testing
                 (letter["key"], letter["value"]) = (record.key?.text, record.value?.text)
                 for header in record.headers {
                     let name = try #require(header.key.text)
+                    let hasCopy = record.value != nil
+                    if name == LetterHeaders.topicID, !hasCopy { continue }
                     #expect(name.hasPrefix("__dlq.errors."))
                     letter[String(name.dropFirst("__dlq.errors.".count))] = header.value?.text
                 }

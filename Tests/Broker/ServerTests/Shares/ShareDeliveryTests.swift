@@ -87,11 +87,9 @@ import Testing
         #expect(try worker.fetch().acquired == ["0-99×1"])
         #expect(
             try worker.acknowledge(0...99, as: (0..<100).map { $0 % 10 == 0 ? 2 : 1 }) == .noError)
-        try queue.produce(["100"])
         let response = try worker.fetch { $0.maxRecords = 11 }
-        let retried = stride(from: 0, to: 100, by: 10).map { "\($0)-\($0)×2" }
-        #expect(response.acquired == retried + ["100-100×1"])
-        #expect(try response.values().keys.sorted() == Array(stride(from: 0, through: 100, by: 10)))
+        #expect(response.acquired == stride(from: 0, to: 100, by: 10).map { "\($0)-\($0)×2" })
+        #expect(try response.values().keys.sorted() == Array(stride(from: 0, to: 100, by: 10)))
     }
 
     @Test("aborted batches do not end a response, and are not sent")
@@ -114,6 +112,8 @@ import Testing
     func lastAttemptAlone(fetchesBefore: Int) throws {
         let queue = try ShareQueue([["bad"]])
         try queue.set("share.delivery.count.limit", "3")
+        // The last attempt has to be available together with the other partition's record.
+        try queue.set("share.retry.backoff.ms", "0")
         try queue.admin.createTopic("u")
         let other = try ShareWorker.initialize("u", at: 0, through: queue.admin)
         try queue.produce(["first"], to: "u")

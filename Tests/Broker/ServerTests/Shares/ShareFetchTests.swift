@@ -119,6 +119,9 @@ import Testing
     @Test("a response may lead straight to the same share partition again (KAFKA-20505)")
     func noDeadlock() throws {
         let queue = try Queue([["a"]])
+        // As in Kafka, so that the record returns in the same turn.
+        try queue.set("share.retry.backoff.ms", "0")
+        try queue.set("share.keep.failed.records", "false")
         let worker = try queue.worker("1")
         #expect(try worker.fetch().acquired == ["0-0×1"])
         for count in 2...5 {

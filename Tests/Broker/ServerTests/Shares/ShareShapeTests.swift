@@ -40,6 +40,7 @@ struct ShareShapeTests {
         try queue.nameDeadLetterTopic()
         try queue.set("share.isolation.level", "read_committed")
         try queue.set("share.delivery.count.limit", "\(Self.deliveryLimit)")
+        try queue.set("share.retry.backoff.ms", "1")
         var (letters, stateEpoch) = ([String](), Int32(0))
         for model in shape.partitions.map(\.model) {
             // From before the log's start, and from the middle, which may be inside a batch.

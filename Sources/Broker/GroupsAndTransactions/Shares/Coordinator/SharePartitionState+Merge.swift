@@ -1,18 +1,48 @@
 internal import ApusPrimitives
 
 extension SharePartitionState {
-    /// Applies a change. Changes commute, so one that is repeated or late does no harm.
+    /// Applies a change. Changes without due spans commute, so one that is repeated or late does no harm.
+    /// `sequence` keeps the others in order.
     ///
     /// - The start offset and the leader epoch never fall.
     /// - Where ranges overlap, the higher delivery count wins, and then the higher state.
     /// - Ranges are cut at the start offset, and equal neighbours are joined.
+    /// - Finished ranges are dropped inside due spans, which say the same.
     ///
     /// The ranges of `change` may overlap, and be in any order.
     package mutating func merge(_ change: SharePartitionState) {
         (startOffset, deliveryCompleteCount) = progress(after: change)
+        sequence =
+            change.leaderEpoch > leaderEpoch ? change.sequence : max(sequence, change.sequence)
         leaderEpoch = max(leaderEpoch, change.leaderEpoch)
         ranges = DeliveryRange.merged(
             ranges[...], DeliveryRange.ordered(change.ranges[...]), from: startOffset)
+        if !change.dueSpans.isEmpty { dueSpans = dueSpans.applying(change.dueSpans) }
+        if !dueSpans.isEmpty { trimToDueSpans() }
+    }
+
+    private mutating func trimToDueSpans() {
+        let start = startOffset.rawValue
+        dueSpans.removeAll { $0.last < start }
+        if let span = dueSpans.first, span.first < start {
+            dueSpans[0].first = start
+            dueSpans[0].count = min(span.count, span.last - start + 1)
+        }
+        var spans = dueSpans[...]
+        for var rest in exchange(&ranges, with: []) {
+            while rest.state.isFinished, let span = spans.first, rest.first <= rest.last,
+                span.first <= rest.last.rawValue
+            {
+                if span.first > rest.first.rawValue {
+                    var piece = rest
+                    piece.last = Offset(span.first - 1)
+                    ranges.append(piece)
+                }
+                rest.first = max(rest.first, Offset(span.last + 1))
+                if span.last <= rest.last.rawValue { spans.removeFirst() }
+            }
+            if rest.first <= rest.last { ranges.append(rest) }
+        }
     }
 
     /// The start offset and the count of finished records that `merge` would leave.
@@ -21,6 +51,9 @@ extension SharePartitionState {
         let other = (change.startOffset, change.deliveryCompleteCount)
         return own < other ? other : own
     }
+
+    /// Its ranges. A due span takes the room of two.
+    var size: Int { ranges.count + 2 * dueSpans.count }
 
     /// The same with `deliveryCompleteCount` taken from the ranges, as a leader needs it.
     var recounted: SharePartitionState {
@@ -64,7 +97,8 @@ extension DeliveryRange {
             piece.last = min(
                 piece.last, other.first > piece.first ? other.first.advanced(by: -1) : other.last)
             if let last = result.last, last.last.advanced(by: 1) == piece.first,
-                last.state == piece.state, last.deliveryCount == piece.deliveryCount
+                last.state == piece.state, last.deliveryCount == piece.deliveryCount,
+                last.notBefore == piece.notBefore
             {
                 result[result.count - 1].last = piece.last
             } else {
@@ -75,7 +109,8 @@ extension DeliveryRange {
     }
 
     private func outranks(_ other: Self) -> Bool {
-        (deliveryCount, state.rawValue) > (other.deliveryCount, other.state.rawValue)
+        (deliveryCount, state.rawValue, notBefore)
+            > (other.deliveryCount, other.state.rawValue, other.notBefore)
     }
 }
 

@@ -19,7 +19,7 @@ package enum ShareStateOperation: Equatable, Sendable {
 package typealias ShareStateOutcome = Result<SharePartitionState, Refusal>
 
 extension ShareShard {
-    /// Ranges of one share partition. Its snapshot then fits the default `message.max.bytes`.
+    /// The `size` of one share partition. Its snapshot then fits the default `message.max.bytes`.
     package static let rangeLimit = 40_000
     /// Ranges that a share partition may have while memory is used up.
     package static let fewRanges = 64
@@ -64,10 +64,7 @@ extension ShareShard {
                 return .answer(.absent)
             }
             return .append(ShareAppend(record: .snapshot(of: key, nil)))
-        case .summary:
-            var state = entries[key]?.state ?? .absent
-            state.ranges = []
-            return .answer(state)
+        case .summary: return .answer(entries[key]?.state.summary(at: now) ?? .absent)
         }
     }
 
@@ -105,8 +102,11 @@ extension ShareShard {
         var state = entry.state
         if state.leaderEpoch == leaderEpoch { return .answer(state.recounted) }
         state.leaderEpoch = leaderEpoch
+        // The new leader may be one that does not count its writes.
+        state.sequence = 0
         let answer = state.recounted
         state.ranges = []
+        state.dueSpans = []
         return .append(
             ShareAppend(
                 record: .update(of: key, state, snapshotEpoch: entry.snapshotEpoch), answer: answer)
@@ -117,7 +117,7 @@ extension ShareShard {
         _ key: SharePartitionKey, _ change: SharePartitionState
     ) throws(Refusal) -> Decision {
         guard change.stateEpoch >= 0, change.startOffset >= .none,
-            change.deliveryCompleteCount >= -1, change.ranges.count <= Self.rangeLimit,
+            change.deliveryCompleteCount >= -1, change.size <= Self.rangeLimit,
             change.ranges.allSatisfy(\.isValid)
         else { throw Refusal(.invalidRequest, "the state is invalid, or has too many ranges") }
         let entry = try entry(of: key, for: change.leaderEpoch)
@@ -125,18 +125,22 @@ extension ShareShard {
         if change.stateEpoch != entry.state.stateEpoch {
             throw fenced(change.stateEpoch, by: entry)
         }
+        // A write that was given up may arrive after a later one, and would bring finished records back.
+        if change.leaderEpoch == entry.state.leaderEpoch, change.sequence < entry.state.sequence {
+            throw Refusal(.fencedStateEpoch, "a later write has been stored")
+        }
         // Kafka replays an update's start offset and count as they are, so they must be final.
         var update = change
         (update.startOffset, update.deliveryCompleteCount) = entry.state.progress(after: change)
         update = update.normalized
 
-        let (count, isShort) = (entry.state.ranges.count, memory.isUsedUp)
+        let (count, isShort) = (entry.state.size, memory.isUsedUp)
         let limit = max(isShort ? Self.fewRanges : Self.rangeLimit, count)
         // Most writes are too small to reach the limit, and are merged only when replayed.
-        if 2 * (count + update.ranges.count) > limit {
+        if 2 * (count + update.size) > limit {
             var merged = entry.state
             merged.merge(update)
-            if merged.ranges.count > limit {
+            if merged.size > limit {
                 throw isShort
                     ? Self.outOfMemory
                     : Refusal(.invalidRequest, "a share partition has at most \(limit) ranges")

@@ -111,7 +111,7 @@ package struct ShareShard: CoordinatorShard, ~Copyable {
         logEnd = offset.advanced(by: 1)
 
         let partitions = (entry == nil ? 0 : 1) - (before == nil ? 0 : 1)
-        let ranges = (entry?.state.ranges.count ?? 0) - (before?.state.ranges.count ?? 0)
+        let ranges = (entry?.state.size ?? 0) - (before?.state.size ?? 0)
         rangeCount += ranges
         let isArchiving = entry?.state.ranges.contains { $0.state == .archiving } ?? false
         if isArchiving != (archiving[key] != nil) { archiving[key] = isArchiving ? true : nil }

@@ -150,12 +150,14 @@ extension ReadShareGroupStateResponse.PartitionResult: ShareStateResponsePart {
             stateEpoch: stateEpoch, leaderEpoch: .none,
             startOffset: max(Offset(startOffset), .none),
             ranges: try stateBatches.ranges()
-        ).normalized.recounted
+        ).with(dueSpans, sequence: sequence).whole.recounted
     }
 
     package mutating func set(_ state: SharePartitionState) {
         (stateEpoch, startOffset) = (state.stateEpoch, state.startOffset.rawValue)
         stateBatches = state.ranges.map(ReadShareGroupStateResponse.StateBatch.init)
+        dueSpans = state.dueSpans.map(ReadShareGroupStateResponse.DueSpan.init)
+        sequence = state.sequence
     }
 }
 
@@ -167,7 +169,8 @@ extension WriteShareGroupStateRequest.PartitionData: ShareStateRequestPart {
             SharePartitionState(
                 stateEpoch: stateEpoch, leaderEpoch: LeaderEpoch(leaderEpoch),
                 startOffset: Offset(startOffset), deliveryCompleteCount: deliveryCompleteCount,
-                ranges: try stateBatches.ranges()))
+                ranges: try stateBatches.ranges()
+            ).with(dueSpans, sequence: sequence))
     }
 
     package mutating func set(_ operation: ShareStateOperation) {
@@ -176,6 +179,8 @@ extension WriteShareGroupStateRequest.PartitionData: ShareStateRequestPart {
         startOffset = change.startOffset.rawValue
         deliveryCompleteCount = change.deliveryCompleteCount
         stateBatches = change.ranges.map(WriteShareGroupStateRequest.StateBatch.init)
+        dueSpans = change.dueSpans.map(WriteShareGroupStateRequest.DueSpan.init)
+        sequence = change.sequence
     }
 }
 extension WriteShareGroupStateResponse: ShareStateResponse {}
@@ -207,14 +212,24 @@ extension ReadShareGroupStateSummaryResponse: ShareStateResponse {}
 extension ReadShareGroupStateSummaryResponse.ReadStateSummaryResult: ShareStateTopic {}
 extension ReadShareGroupStateSummaryResponse.PartitionResult: ShareStateResponsePart {
     package func state() throws(Refusal) -> SharePartitionState {
-        SharePartitionState(
+        var state = SharePartitionState(
             stateEpoch: stateEpoch, leaderEpoch: LeaderEpoch(leaderEpoch),
             startOffset: Offset(startOffset), deliveryCompleteCount: deliveryCompleteCount)
+        if settledCount >= 0 {
+            state.held = HeldRecords(
+                waitingCount: waitingCount, nextTime: Timestamp(nextTime), keptCount: keptCount,
+                keptOffsets: keptOffsets, settledCount: settledCount)
+        }
+        return state
     }
 
     package mutating func set(_ state: SharePartitionState) {
         (stateEpoch, leaderEpoch) = (state.stateEpoch, state.leaderEpoch.rawValue)
         startOffset = state.startOffset.rawValue
         deliveryCompleteCount = state.deliveryCompleteCount
+        guard let held = state.held else { return }
+        (waitingCount, nextTime) = (held.waitingCount, held.nextTime.rawValue)
+        (keptCount, keptOffsets) = (held.keptCount, held.keptOffsets)
+        settledCount = held.settledCount
     }
 }

@@ -37,6 +37,8 @@ extension ShareRecord {
         value.startOffset = change.startOffset.rawValue
         value.deliveryCompleteCount = change.deliveryCompleteCount
         value.stateBatches = change.ranges.map(ShareUpdateValue.StateBatch.init)
+        value.dueSpans = change.dueSpans.map(ShareUpdateValue.DueSpan.init)
+        value.sequence = change.sequence
         return .shareUpdate(stored, value)
     }
 
@@ -59,6 +61,8 @@ extension ShareSnapshotValue {
         deliveryCompleteCount = state.deliveryCompleteCount
         (createTimestamp, writeTimestamp) = (created.rawValue, written.rawValue)
         stateBatches = state.ranges.map(StateBatch.init)
+        dueSpans = state.dueSpans.map(Self.DueSpan.init)
+        sequence = state.sequence
     }
 
     var state: SharePartitionState {
@@ -66,7 +70,7 @@ extension ShareSnapshotValue {
             stateEpoch: stateEpoch, leaderEpoch: LeaderEpoch(leaderEpoch),
             startOffset: Offset(startOffset), deliveryCompleteCount: deliveryCompleteCount,
             ranges: stateBatches.compactMap(\.range)
-        ).normalized
+        ).with(dueSpans, sequence: sequence).whole
     }
 }
 
@@ -74,7 +78,8 @@ extension ShareUpdateValue {
     var change: SharePartitionState {
         SharePartitionState(
             stateEpoch: 0, leaderEpoch: LeaderEpoch(leaderEpoch), startOffset: Offset(startOffset),
-            deliveryCompleteCount: deliveryCompleteCount, ranges: stateBatches.compactMap(\.range))
+            deliveryCompleteCount: deliveryCompleteCount, ranges: stateBatches.compactMap(\.range)
+        ).with(dueSpans, sequence: sequence)
     }
 }
 
@@ -87,14 +92,61 @@ extension SharePartitionState {
     /// those of all groups, so initializing with it never replaces a state.
     package static let restoredEpoch: Int32 = 0
 
-    /// With its ranges in order, without overlap, and cut at the start offset.
+    /// A change with its ranges in order, without overlap, and cut at the start offset.
     package var normalized: SharePartitionState {
         var state = self
+        state.dueSpans = []
+        state = state.whole
+        state.dueSpans = dueSpans
+        return state
+    }
+
+    /// What this change makes of an empty state.
+    var whole: SharePartitionState {
+        var state = self
         state.ranges = []
+        state.dueSpans = []
         state.merge(self)
         return state
     }
+
+    /// Leaving out an invalid span repeats records, and loses none.
+    func with(_ spans: [some WireDueSpan], sequence: Int64) -> SharePartitionState {
+        var state = self
+        state.dueSpans = spans.map(\.span).filter(\.isValid)
+        state.sequence = min(max(sequence, 0), .max / 2)
+        return state
+    }
 }
+
+/// A `DueSpan` in a record or a message.
+protocol WireDueSpan: WireMessage {
+    var firstOffset: Int64 { get set }
+    var lastOffset: Int64 { get set }
+    var passedTime: Int64 { get set }
+    var nextTime: Int64 { get set }
+    var count: Int64 { get set }
+}
+
+extension WireDueSpan {
+    init(_ span: DueSpan) {
+        self.init()
+        (firstOffset, lastOffset) = (span.first, span.last)
+        (passedTime, nextTime) = (span.passed.rawValue, span.next.rawValue)
+        count = span.count
+    }
+
+    var span: DueSpan {
+        DueSpan(
+            first: firstOffset, last: lastOffset, passed: Timestamp(passedTime),
+            next: Timestamp(nextTime), count: count)
+    }
+}
+
+extension ShareSnapshotValue.DueSpan: WireDueSpan {}
+extension ShareUpdateValue.DueSpan: WireDueSpan {}
+extension ReadShareGroupStateResponse.DueSpan: WireDueSpan {}
+extension WriteShareGroupStateRequest.DueSpan: WireDueSpan {}
 
 /// A `DeliveryRange` in a record or a message. Each of those has a type of its own for it.
 protocol WireRange: WireMessage {
@@ -102,6 +154,7 @@ protocol WireRange: WireMessage {
     var lastOffset: Int64 { get set }
     var deliveryState: Int8 { get set }
     var deliveryCount: Int16 { get set }
+    var notBefore: Int64 { get set }
 }
 
 extension WireRange {
@@ -109,6 +162,7 @@ extension WireRange {
         self.init()
         (firstOffset, lastOffset) = (range.first.rawValue, range.last.rawValue)
         (deliveryState, deliveryCount) = (range.state.rawValue, range.deliveryCount)
+        notBefore = range.notBefore.rawValue
     }
 
     /// nil if it is invalid.
@@ -116,7 +170,8 @@ extension WireRange {
         guard let state = DeliveryState(rawValue: deliveryState) else { return nil }
         let range = DeliveryRange(
             first: Offset(firstOffset), last: Offset(lastOffset), state: state,
-            deliveryCount: deliveryCount)
+            deliveryCount: deliveryCount,
+            notBefore: Timestamp(state == .available ? max(notBefore, -1) : -1))
         return range.isValid ? range : nil
     }
 }

@@ -8,6 +8,8 @@ package struct Acknowledgements: Sendable {
     /// Ascending. Neighbours may share one offset, which Kafka refuses as a record's state.
     private(set) var spans: [ShareWindow.Span<Kind>] = []
     private let isRenewal: Bool
+    /// The member stops fetching the partition with this request, so its releases cause no backoff.
+    package var isParting = false
 
     /// - Parameter isRenewal: the request's `IsRenewAck`.
     package init(isRenewal: Bool = false) { self.isRenewal = isRenewal }

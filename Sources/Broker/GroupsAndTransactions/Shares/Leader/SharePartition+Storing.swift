@@ -12,21 +12,27 @@ extension SharePartition {
     var hasUnwrittenChanges: Bool {
         storedStart.rawValue < window.start || !unwrittenReplies.isEmpty
             || window.runs.contains { $0.storage == .unwritten }
+            || storedSpans != window.dueSpans
     }
 
     /// What the inputs since the last call ask for, in order.
     package mutating func takeEffects(at now: MonotonicTime) -> [Effect] {
         // Records below the log's start may have been released since.
         logStarts(at: Offset(logStart))
+        endBackoffs(at: now)
+        if !keptOrders.isEmpty { carryOutOrders() }
         let wasWaiting = lettering.notBefore != nil
         var mayWriteLetters = lettering.isDue(at: now)
         // The group may have been reset or deleted during the delay, so a retry reads the state first.
         if wasWaiting, mayWriteLetters, phase == .active { needsCheck = true }
         if lettering.isFailing, needsCheck { mayWriteLetters = false }
         if phase == .active, mayWriteLetters || settings.deadLetterTopic == nil { startLetters() }
-        if storing.isDue(at: now) { startStoring() }
+        if storing.isDue(at: now) { startStoring(at: now) }
 
-        var next = [storing.notBefore, lettering.notBefore].compactMap { $0 }.min()
+        let scan = startScan(at: now) ?? scanning.notBefore
+        var next = [
+            storing.notBefore, lettering.notBefore, scan, window.census.backoffEnds?.lowerBound,
+        ].compactMap { $0 }.min()
         for run in window.runs {
             if let deadline = run.lock?.deadline { next = min(next ?? deadline, deadline) }
         }
@@ -46,10 +52,12 @@ extension SharePartition {
             exchange(&writingReplies, with: []) + exchange(&unwrittenReplies, with: []), refusal)
         (phase, window, storedStart) = (.unloaded, ShareWindow(start: .zero), .none)
         (needsCheck, logStart) = (false, 0)
+        storedSpans = []
+        failOrders(refusal)
         effects.append(.wake)
     }
 
-    private mutating func startStoring() {
+    private mutating func startStoring(at now: MonotonicTime) {
         switch phase {
         case .loading: effects.append(.read)
         case .choosing:
@@ -59,10 +67,10 @@ extension SharePartition {
         // Writes may fail until more records are finished, and none is lent before the check.
         case .active where needsCheck && storing.isFailing && unwrittenReplies.isEmpty:
             effects.append(.read)
-        case .active where hasUnwrittenChanges: effects.append(.write(takeChange()))
+        case .active where hasUnwrittenChanges: effects.append(.write(takeChange(at: now)))
         case .active where needsCheck: effects.append(.read)
         // New records are lent only after a success, even if the failed write had nothing new.
-        case .active where storing.isFailing: effects.append(.write(takeChange()))
+        case .active where storing.isFailing: effects.append(.write(takeChange(at: now)))
         case .active, .unloaded, .refused: return
         }
         storing.isRunning = true
@@ -95,16 +103,22 @@ extension SharePartition {
                 unload(Refusal(.notLeaderOrFollower, "the group's offsets have been reset"))
             }
             stateEpoch = stored.stateEpoch
+            sequence = stored.sequence
             guard stored.startOffset >= .zero else {
                 phase = .choosing
                 return
             }
-            window = ShareWindow(start: stored.startOffset, stored: stored.ranges)
+            let loaded = ShareWindow(
+                start: stored.startOffset, stored: stored.ranges, dueSpans: stored.dueSpans
+            ) { wait(of: $0, at: now) }
+            (window, storedSpans) = (loaded, stored.dueSpans)
             (phase, storedStart) = (.active, stored.startOffset)
         case .failure(let error):
             let refusal = error.endingSharePartition
             storing.finish(failed: refusal == nil, with: error, at: now)
-            guard let refusal else { return }
+            guard let refusal else {
+                return failOrders(Refusal(.coordinatorNotAvailable, error.message))
+            }
             unload(refusal)
             phase = .refused(refusal, until: now.adding(milliseconds: Self.refusalMilliseconds))
         }
@@ -119,24 +133,30 @@ extension SharePartition {
 
     // MARK: Writing
 
-    private mutating func takeChange() -> SharePartitionState {
+    private mutating func takeChange(at now: MonotonicTime) -> SharePartitionState {
+        joinFinished()
         var ranges: [DeliveryRange] = []
-        window.update { run in
-            guard run.storage == .unwritten else { return }
-            run.storage = .writing
+        for run in window.runs where run.storage == .unwritten {
             // Lent again since the change. The loan is not stored.
             let isLent = run.state == .acquired
+            let state = isLent ? .available : run.state
             ranges.append(
                 DeliveryRange(
-                    first: Offset(run.first), last: Offset(run.last),
-                    state: isLent ? .available : run.state,
-                    deliveryCount: run.deliveryCount - (isLent ? 1 : 0)))
+                    first: Offset(run.first), last: Offset(run.last), state: state,
+                    deliveryCount: run.deliveryCount - (isLent ? 1 : 0),
+                    notBefore: notBefore(state == .available ? run.wait : .none, at: now)))
         }
+        window.update { if $0.storage == .unwritten { $0.storage = .writing } }
         writingReplies = exchange(&unwrittenReplies, with: [])
         writtenStart = Offset(window.start)
-        return SharePartitionState(
+        writtenSpans = window.dueSpans
+        var change = SharePartitionState(
             stateEpoch: stateEpoch, leaderEpoch: leaderEpoch, startOffset: writtenStart,
             deliveryCompleteCount: window.finishedCount, ranges: ranges)
+        if storedSpans != writtenSpans { change.dueSpans = changedSpans }
+        if sequence > 0 || !writtenSpans.isEmpty || !change.dueSpans.isEmpty { sequence += 1 }
+        change.sequence = sequence
+        return change
     }
 
     package mutating func didWrite(_ error: Refusal?, at now: MonotonicTime) {
@@ -148,7 +168,12 @@ extension SharePartition {
         window.update {
             if $0.storage == .writing { $0.storage = error == nil ? .stored : .unwritten }
         }
-        if error == nil { storedStart = writtenStart }
+        if error == nil {
+            (storedStart, storedSpans) = (writtenStart, writtenSpans)
+            if !window.dueSpans.isEmpty { window.absorbFinished() }
+        } else if storedSpans != writtenSpans {
+            storedSpans = nil
+        }
         respond(
             exchange(&writingReplies, with: []),
             error.map { Refusal(.coordinatorNotAvailable, $0.message) })
@@ -157,14 +182,22 @@ extension SharePartition {
     // MARK: Dead letters
 
     private mutating func startLetters() {
+        if settings.deadLetterTopic != nil, window.census.keptRuns > 0 {
+            window.update { if $0.wait == .kept { $0.giveUp(.deliveryLimit) } }
+        }
         guard window.runs.contains(where: { $0.state == .archiving }) else { return }
-        let limit = settings.deliveryLimit
+        let (limit, keeps) = (settings.deliveryLimit, settings.keepsFailedRecords)
         guard settings.deadLetterTopic != nil else {
             var dropped = tally.dropped
             window.update { run in
                 guard run.state == .archiving else { return }
-                dropped.add(Int(clamping: run.count), run.likelyFailure(limit: limit))
-                run.settle(.archived)
+                let failure = run.likelyFailure(limit: limit)
+                if keeps, failure == .deliveryLimit, run.beginRound() {
+                    run.wait = .kept
+                } else {
+                    dropped.add(Int(clamping: run.count), failure)
+                    run.settle(.archived)
+                }
             }
             tally.dropped = dropped
             return
@@ -176,7 +209,7 @@ extension SharePartition {
             letters.append(
                 Undeliverable(
                     first: Offset(run.first), last: Offset(run.first + count - 1),
-                    deliveryCount: run.deliveryCount,
+                    deliveryCount: run.attempts,
                     failure: run.likelyFailure(limit: limit)))
         }
         if letters.isEmpty { return }
@@ -238,7 +271,7 @@ extension SharePartition {
 extension ShareWindow.Run {
     /// The failure is not stored, so the next leader goes by the delivery count.
     fileprivate func likelyFailure(limit: Int16) -> DeliveryFailure {
-        failure ?? (deliveryCount < limit ? .rejected : .deliveryLimit)
+        failure ?? (attempts < limit ? .rejected : .deliveryLimit)
     }
 }
 

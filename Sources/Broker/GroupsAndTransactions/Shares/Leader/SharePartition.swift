@@ -11,7 +11,7 @@ package import ApusWireProtocol
 /// since the last write, and again until a write succeeds. So the stored state is always an earlier form of this
 /// one, even if a write that timed out was committed. An acknowledgement succeeds only once it is stored.
 ///
-/// Invariant: at most one read or write, and one batch of dead letters, is under way.
+/// Invariant: at most one read or write, one batch of dead letters and one scan are under way.
 package struct SharePartition: Sendable {
     package typealias Reply = @Sendable (Refusal?) -> Void
 
@@ -24,6 +24,8 @@ package struct SharePartition: Sendable {
         case write(SharePartitionState)
         /// Write dead letters for the ranges, and call `didWriteLetters`.
         case writeLetters([Undeliverable], ShareGroupSettings)
+        /// Find the due times of the records at these offsets, or at the first of them, and call `didScan`.
+        case scan(ClosedRange<Int64>, readsCommitted: Bool)
         /// Call `timerFired` no later than this.
         case setTimer(MonotonicTime)
         /// A waiting fetch may now get records or an error.
@@ -80,6 +82,8 @@ package struct SharePartition: Sendable {
     }
 
     package var settings: ShareGroupSettings
+    /// The time by which records are due. The driver sets it before each input.
+    package var wallTime = Timestamp(0)
     package var tally = Tally()
     package private(set) var leaderEpoch: LeaderEpoch
     var phase = Phase.unloaded
@@ -98,6 +102,15 @@ package struct SharePartition: Sendable {
     /// Of reading, choosing the start offset, and writing.
     var storing = Attempts(delays: 50...1000)
     var lettering = Attempts(delays: 100...10_000)
+    var scanning = Attempts(delays: 50...1000)
+    /// The span of the scan that is under way, or of the last one.
+    var scanned: DueSpan?
+    /// The spans that are known to be stored, or nil after a failed write, and those that are being written.
+    var storedSpans: [DueSpan]? = []
+    var writtenSpans: [DueSpan] = []
+    var sequence: Int64 = 0
+    /// They wait until the state is loaded.
+    var keptOrders: [KeptOrder] = []
     var timer: MonotonicTime?
     /// `nextOffset` when the waiting fetches last had a reason to ask.
     var announcedOffset: Offset?
@@ -121,7 +134,14 @@ package struct SharePartition: Sendable {
     }
 
     /// The offsets that a fetch may acquire, ascending.
-    package var availableOffsets: [Range<Int64>] { window.availableOffsets }
+    package var availableOffsets: [Range<Int64>] { window.offsets(where: \.isLendable) }
+    /// Those of them whose due times `acquire` has to be told.
+    package var freshOffsets: [Range<Int64>] { window.offsets(where: \.isFresh) }
+
+    /// Whether records wait or are kept, so that no fetch may come to the first of them.
+    package var holdsRecords: Bool { !window.census.isEmpty }
+    /// Whether nothing is lent until there are fewer kept records.
+    package var keepsTooMany: Bool { window.keepsTooMany }
 
     /// Whether `prepareFetch` has something to do.
     package var needsLoading: Bool {
@@ -138,7 +158,8 @@ package struct SharePartition: Sendable {
 
     /// Whether nothing would be lost if the share partition were unloaded.
     package var isIdle: Bool {
-        if storing.isRunning || lettering.isRunning { return false }
+        if storing.isRunning || lettering.isRunning || scanning.isRunning { return false }
+        if !keptOrders.isEmpty { return false }
         return phase != .active
             || !hasUnwrittenChanges
                 && !window.runs.contains { $0.state == .acquired || $0.state == .archiving }
@@ -172,16 +193,24 @@ package struct SharePartition: Sendable {
         if phase == .unloaded { phase = .loading }
     }
 
-    /// - Parameter batches: consecutive ones of the log, from the first that reaches `nextOffset`.
+    /// - Parameters:
+    ///   - batches: consecutive ones of the log, from the first that reaches `nextOffset`.
+    ///   - dueRecords: ascending. It has all of those at the batches' `freshOffsets`.
     package mutating func acquire(
-        from batches: [BatchExtent], _ demand: ShareDemand, at now: MonotonicTime
+        from batches: [BatchExtent], dueRecords: [DueRecord] = [], _ demand: ShareDemand,
+        at now: MonotonicTime
     ) -> ShareLoan {
         guard let offset = nextOffset else { return ShareLoan() }
         defer { announcedOffset = nextOffset }
         let end = Offset(window.end)
         let allowed = storing.isFailing ? Array(batches.prefix { $0.first < end }) : batches
-        return window.lend(
-            from: offset.rawValue, in: allowed, demand, until: lockDeadline(now), settings)
+        let (loan, deferred) = window.lend(
+            from: offset.rawValue, in: allowed, demand, due: (dueRecords, wallTime),
+            until: lockDeadline(now), settings)
+        if !deferred.isEmpty {
+            window.add(deferred, at: wallTime, except: scanning.isRunning ? scanned?.last : nil)
+        }
+        return loan
     }
 
     /// Applies all of the acknowledgements, or throws and applies none. Unless it throws, `reply` is in a later
@@ -205,7 +234,7 @@ package struct SharePartition: Sendable {
                 run.settle(.acknowledged)
                 tally.accepted += Int(run.count)
             case .release:
-                run.release(settings)
+                run.release(settings, failedAt: acknowledgements.isParting ? nil : now)
                 tally.released += Int(run.count)
             case .reject:
                 run.giveUp(.rejected)
@@ -250,7 +279,12 @@ package struct SharePartition: Sendable {
     /// The member's session has ended. Its deliveries still count.
     package mutating func release(_ member: ExactString) {
         let settings = settings
-        window.update { if $0.lock?.member == member { $0.release(settings) } }
+        window.update { if $0.lock?.member == member { $0.release(settings, failedAt: nil) } }
+    }
+
+    /// The member no longer fetches this partition, as after a rebalance. It may still acknowledge its records.
+    package mutating func memberLeft(_ member: ExactString) {
+        window.update { if $0.lock?.member == member { $0.lock?.isOrphaned = true } }
     }
 
     // MARK: Time and the log
@@ -261,7 +295,7 @@ package struct SharePartition: Sendable {
         var count = 0
         window.update { run in
             guard let lock = run.lock, lock.deadline <= now else { return }
-            run.release(settings)
+            run.release(settings, failedAt: now)
             count += Int(run.count)
         }
         tally.expired += count
@@ -270,13 +304,13 @@ package struct SharePartition: Sendable {
     /// Ends the records below `offset`, which cannot be delivered any more:
     ///
     /// - One that was never delivered is dropped.
-    /// - One that waits for another attempt has failed.
+    /// - One that waits for another attempt, or is kept, has failed.
     /// - One that is acquired stays with its member, and fails unless that accepts it.
     package mutating func logStarts(at offset: Offset) {
         guard phase == .active else { return }
         logStart = max(logStart, offset.rawValue)
         guard logStart > window.start else { return }
-        var unread = 0
+        var unread = Int(clamping: window.dropSpans(below: logStart))
         window.update([.init(first: window.start, last: logStart - 1, change: ())]) { run, _ in
             guard run.state == .available else { return }
             if run.deliveryCount > 0 { return run.giveUp(.deleted) }
@@ -292,16 +326,24 @@ package struct SharePartition: Sendable {
 }
 
 extension ShareWindow.Run {
-    fileprivate mutating func release(_ settings: ShareGroupSettings) {
-        if deliveryCount >= settings.deliveryLimit {
-            giveUp(.deliveryLimit)
-        } else {
-            settle(.available)
+    /// - Parameter time: nil if the member gives the records back without having failed at them.
+    fileprivate mutating func release(_ settings: ShareGroupSettings, failedAt time: MonotonicTime?)
+    {
+        let isExhausted = attempts >= settings.deliveryLimit
+        if isExhausted, settings.deadLetterTopic != nil || !settings.keepsFailedRecords {
+            return giveUp(.deliveryLimit)
+        }
+        let delay = lock?.isOrphaned == true ? 0 : settings.backoff(afterDeliveries: attempts)
+        settle(.available)
+        if isExhausted {
+            wait = .kept
+        } else if let time, delay > 0 {
+            wait = .backoff(until: time.adding(milliseconds: delay))
         }
     }
 
     /// If the group has no dead-letter topic, `takeEffects` archives them before anything is stored.
-    fileprivate mutating func giveUp(_ failure: DeliveryFailure) {
+    mutating func giveUp(_ failure: DeliveryFailure) {
         settle(.archiving)
         self.failure = failure
     }

@@ -4,6 +4,7 @@ internal import ApusPrimitives
 ///
 /// Invariants: the runs ascend from `start` without holes, the first is not finished, and no two neighbours
 /// are alike. So memory depends on how often the state changes along the offsets, not on their number.
+/// Deferred runs lie inside due spans, and no fresh run does.
 struct ShareWindow: Sendable {
     /// Consecutive offsets that are alike.
     struct Run: Sendable {
@@ -16,24 +17,74 @@ struct ShareWindow: Sendable {
         var lock: Lock?
         /// Why the records are archiving. It is not stored.
         var failure: DeliveryFailure?
+        var wait = Wait.none
 
         var count: Int64 { last - first + 1 }
+        /// The deliveries since the records were last sent again.
+        var attempts: Int16 { deliveryCount % DeliveryRange.countsPerRound }
+        var isLendable: Bool { state == .available && (wait == .none || wait == .over) }
+        /// Nobody has looked at the records' due times.
+        var isFresh: Bool { state == .available && wait == .none && deliveryCount == 0 }
+        /// It will change without an administrator and without a due time.
+        var isActive: Bool { !state.isFinished && wait != .kept && wait != .deferred }
 
-        /// Ends the loan, if there is one, with a state that has to be stored.
+        /// Ends the loan or the wait, if there is one, with a state that has to be stored.
         mutating func settle(_ next: DeliveryState) {
             (state, storage, lock, failure) = (next, .unwritten, nil, nil)
+            wait = next.isFinished || wait == .none ? .none : .over
+        }
+
+        /// Finishes the records in a way that outranks all that is stored, so that neighbours become one range.
+        mutating func erase() {
+            settle(.archived)
+            deliveryCount = .max
         }
 
         fileprivate func isLike(_ other: Run) -> Bool {
             state == other.state && deliveryCount == other.deliveryCount
                 && storage == other.storage && lock == other.lock
-                && failure == other.failure
+                && failure == other.failure && wait == other.wait
         }
+    }
+
+    /// A run that waits, or has waited, lies outside `share.partition.max.record.locks`, and holds up no other.
+    enum Wait: Equatable, Sendable {
+        case none
+        case backoff(until: MonotonicTime)
+        /// They have reached the delivery limit.
+        case kept
+        /// Each record is finished or waits for its due time, as the `DueSpan` around it says.
+        case deferred
+        case over
     }
 
     struct Lock: Equatable, Sendable {
         var deadline: MonotonicTime
         let member: ExactString
+        /// The member no longer fetches the partition, so the end of the lock says nothing about the records.
+        var isOrphaned = false
+    }
+
+    /// Sums over the runs that wait or have waited.
+    struct Census: Sendable {
+        var isEmpty = true
+        var keptRuns = 0
+        /// Records whose wait is over, and that are available, or acquired or archiving.
+        var ready: Int64 = 0, inFlight: Int64 = 0
+        var backoffEnds: ClosedRange<MonotonicTime>?
+
+        fileprivate mutating func add(_ run: Run, isJoined: Bool) {
+            isEmpty = false
+            switch run.wait {
+            case .none, .deferred: break
+            case .kept: if !isJoined { keptRuns += 1 }
+            case .over where run.state == .available: ready += run.count
+            case .over: inFlight += run.count
+            case .backoff(let end):
+                let known = backoffEnds ?? end...end
+                backoffEnds = min(known.lowerBound, end)...max(known.upperBound, end)
+            }
+        }
     }
 
     /// Whether the share coordinator has a run's last change. Lending is not a change.
@@ -48,28 +99,44 @@ struct ShareWindow: Sendable {
 
     private(set) var start: Int64
     private(set) var runs: [Run] = []
+    private(set) var census = Census()
+    /// In order and without overlap. `ShareWindow+DueTimes` changes them.
+    var dueSpans: [DueSpan] = []
 
     /// The offset after the last run.
     var end: Int64 { runs.last.map { $0.last + 1 } ?? start }
 
     /// Trusts nothing about the ranges: they may come from another implementation.
-    init(start: Offset, stored ranges: [DeliveryRange] = []) {
+    ///
+    /// - Parameter wait: gives that of a range.
+    init(
+        start: Offset, stored ranges: [DeliveryRange] = [], dueSpans: [DueSpan] = [],
+        wait: (DeliveryRange) -> Wait = { _ in .none }
+    ) {
         self.start = start.rawValue
         for range in ranges.sorted(by: { $0.first < $1.first }) {
             let (first, last) = (max(range.first.rawValue, end), min(range.last.rawValue, .max - 1))
             if first > last { continue }
-            if first > end { append(Run(first: end, last: first - 1)) }
+            // Offsets in no range count as unwritten until `adopt` has told them from those in one.
+            let unlisted = dueSpans.isEmpty ? Storage.stored : .unwritten
+            if first > end { append(Run(first: end, last: first - 1, storage: unlisted)) }
             append(
                 Run(
                     first: first, last: last,
                     state: range.state == .acquired ? .available : range.state,
-                    deliveryCount: max(range.deliveryCount, 0)))
+                    deliveryCount: max(range.deliveryCount, 0), wait: wait(range)))
         }
+        guard let highest = dueSpans.last?.last else { return }
+        if highest >= end { append(Run(first: end, last: highest, storage: .unwritten)) }
+        adopt(dueSpans)
     }
 
     /// The finished records in the window.
     var finishedCount: Int32 {
-        Int32(clamping: runs.reduce(0) { $0 + ($1.state.isFinished ? $1.count : 0) })
+        let offsets = runs.reduce(Int64(0)) {
+            $0 + ($1.state.isFinished || $1.wait == .deferred ? $1.count : 0)
+        }
+        return Int32(clamping: max(dueSpans.reduce(offsets) { $0 - $1.count }, 0))
     }
 
     /// Changes every run, but not its offsets.
@@ -115,13 +182,18 @@ struct ShareWindow: Sendable {
     private mutating func takeRuns() -> [Run] {
         let old = exchange(&runs, with: [])
         runs.reserveCapacity(old.count + 2)
+        census = Census()
         return old
     }
 
     private mutating func append(_ run: Run) {
         if runs.isEmpty, run.state.isFinished {
             start = run.last + 1
-        } else if !runs.isEmpty, runs[runs.count - 1].isLike(run) {
+            return
+        }
+        let isJoined = !runs.isEmpty && runs[runs.count - 1].isLike(run)
+        if run.wait != .none { census.add(run, isJoined: isJoined) }
+        if isJoined {
             runs[runs.count - 1].last = run.last
         } else {
             runs.append(run)

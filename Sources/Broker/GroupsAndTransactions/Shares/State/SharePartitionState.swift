@@ -29,16 +29,28 @@ package enum DeliveryState: Int8, Sendable {
 
 /// Consecutive offsets with the same state and delivery count.
 package struct DeliveryRange: Equatable, Sendable {
+    /// `notBefore` of records that are kept until an administrator decides about them.
+    package static let never = Timestamp(.max)
+    /// A stored count never falls. So it goes on from the next multiple of this when a record is sent again, and
+    /// members and the delivery limit see the remainder.
+    static let countsPerRound: Int16 = 100
+
     package var first: Offset
     package var last: Offset
     package var state: DeliveryState
     package var deliveryCount: Int16
+    /// When available records may be delivered; `.none` if they have never waited.
+    package var notBefore: Timestamp
 
-    package init(first: Offset, last: Offset, state: DeliveryState, deliveryCount: Int16) {
+    package init(
+        first: Offset, last: Offset, state: DeliveryState, deliveryCount: Int16,
+        notBefore: Timestamp = .none
+    ) {
         self.first = first
         self.last = last
         self.state = state
         self.deliveryCount = deliveryCount
+        self.notBefore = notBefore
     }
 }
 
@@ -52,6 +64,13 @@ package struct SharePartitionState: Equatable, Sendable {
     package var deliveryCompleteCount: Int32
     /// In order and without overlap. Offsets in no range are available, and were never delivered.
     package var ranges: [DeliveryRange]
+    /// In order and without overlap. They say more about offsets in no range. In a change, each replaces those
+    /// that it overlaps.
+    package var dueSpans: [DueSpan] = []
+    /// Counts the writes of one leader epoch, from the first that has a due span.
+    package var sequence: Int64 = 0
+    /// Set only in a summary, and only if records wait or are kept.
+    package var held: HeldRecords?
 
     package init(
         stateEpoch: Int32, leaderEpoch: LeaderEpoch, startOffset: Offset,
@@ -64,14 +83,15 @@ package struct SharePartitionState: Equatable, Sendable {
         self.ranges = ranges
     }
 
-    /// The unfinished records of a partition with this high watermark; nil if that is not known.
+    /// The unfinished records of a partition with this high watermark; nil if that is not known. A summary leaves
+    /// out those that are kept or not due.
     ///
     /// - Parameter gaps: the offsets that the log skips, ascending.
     package func lag(behind end: Offset, skipping gaps: [Range<Offset>] = []) -> Int64? {
         guard startOffset >= .zero, deliveryCompleteCount >= 0 else { return nil }
         guard startOffset < end else { return 0 }
         var offsets = end.distance(from: startOffset)
-        var finished = Int64(deliveryCompleteCount)
+        var finished = held?.settledCount ?? Int64(deliveryCompleteCount)
         for gap in gaps.map({ $0.clamped(to: startOffset..<end) }) {
             let size = gap.upperBound.distance(from: gap.lowerBound)
             offsets -= size
