@@ -1,5 +1,6 @@
 internal import ApusBrokerHarness
 internal import ApusClient
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 internal import Glibc
@@ -45,7 +46,7 @@ internal import Testing
         try #require(before.code == .success && before.errors.contains(reason))
 
         await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
-        try await desk.rejectFirstJob(of: "jobs", in: "w")
+        try await desk.failFirstJob(of: "jobs", in: "w")
         var health = await desk.run("cluster")
         while health.code == .success {
             try Task.checkCancellation()
@@ -64,6 +65,74 @@ internal import Testing
         while await desk("group describe w").last != "jobs 0 1 1 0 - - -" {
             try Task.checkCancellation()
         }
+    }
+
+    @Test("a job waits for its due time, which shows, and keeps the cluster from going back")
+    func dueTime() async throws {
+        let desk = try Desk()
+        await desk("topic create jobs --config retention.ms=604800000")
+        await desk("produce jobs --due 5d", input: "late\n")
+        let before = PosixClock().wall().rawValue
+        await desk("produce jobs --due 1s -z gzip", input: "soon\n")
+        await desk("produce jobs", input: "now\n")
+        #expect(await desk("consume jobs --share-group w --max 2").sorted() == ["now", "soon"])
+        #expect(PosixClock().wall().rawValue >= before + 1000)
+        #expect(await desk("consume jobs") == ["late", "soon", "now"])
+
+        let lines = await desk("group describe w")
+        #expect(lines.contains("jobs 0 0 3 0 - - -") && lines.last?.hasPrefix("jobs 0 1 2") == true)
+        let check = await desk.run("migrate check --back")
+        #expect(check.code != .success && check.output.contains("records wait for a due time"))
+
+        for (option, reason) in [("--due 8d", "retention.ms"), ("-H apus-due-time=soon", "digits")]
+        {
+            let refused = await desk.run("produce jobs \(option)", input: "never\n")
+            #expect(refused.code == .failed && refused.errors.contains(reason))
+        }
+    }
+
+    @Test("a job at the delivery limit is kept and listed, and can be sent again or discarded")
+    func kept() async throws {
+        let desk = try Desk()
+        await desk("produce jobs", input: "a\nb\n")
+        await desk("config set --group w share.delivery.count.limit=2")
+        await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        for _ in 0..<4 { try await desk.failFirstJob(of: "jobs", in: "w", as: 2) }
+        #expect(await desk("group describe w").last == "jobs 0 0 - 2 0-1")
+        let json = await desk("group describe w --json").joined()
+        #expect(json.contains(#""keptOffsets":[{"first":0,"last":1}]"#))
+        #expect(await desk.run("migrate check --back").output.contains("failed records are kept"))
+
+        #expect(await desk("group resend w --record jobs:0:1").last == "jobs 0 kept 1 0 sent again")
+        #expect(await desk("consume jobs --share-group w --max 1") == ["b"])
+        #expect(
+            await desk("group resend w --discard").contains("jobs 0 kept 1 0 would be discarded"))
+        #expect(
+            await desk("group resend w --discard --execute").last == "jobs 0 kept 1 0 discarded")
+        #expect(await desk("group describe w").last == "jobs 0 2 2 0 - - -")
+    }
+
+    @Test(
+        "a dead letter is sent again once, with its headers, and to its own group only",
+        arguments: [true, false])
+    func letters(copies: Bool) async throws {
+        let desk = try Desk()
+        await desk("topic create dlq.w --config \(Self.enabled)")
+        await desk("config set --group w errors.deadletterqueue.topic.name=dlq.w")
+        await desk("config set --group w errors.deadletterqueue.copy.record.enable=\(copies)")
+        await desk("produce jobs -H trace=17", input: "a\n")
+        await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        try await desk.failFirstJob(of: "jobs", in: "w")
+        let letter = await desk("consume dlq.w --exactly 1 --json").joined()
+        #expect(letter.contains(#"["trace","17"]"#) == copies)
+
+        #expect(await desk("group resend w").last == "dlq.w 0 letters 1 0 sent again")
+        #expect(await desk("group resend w") == [])
+        let again = await desk("consume jobs --share-group w --max 1 --json").joined()
+        #expect(again.contains(#""value":"a""#) && again.contains(#"["trace","17"]"#))
+        // As if a worker had passed it on from another topic.
+        await desk("produce jobs -H apus-only-for=earlier:w", input: "b\n")
+        #expect(await desk("consume jobs --share-group other --max 2") == ["a", "b"])
     }
 
     @Test("a full disk uses up no delivery: the records are printed once it has room")
@@ -107,17 +176,26 @@ internal import Testing
 }
 
 extension Desk {
-    fileprivate func rejectFirstJob(of name: String, in group: String) async throws {
+    /// - Parameter type: 3 rejects it, and 2 releases it.
+    fileprivate func failFirstJob(of name: String, in group: String, as type: Int8 = 3) async throws
+    {
         try await withCluster { cluster in
             let topic = try await cluster.describe(topics: [name]).topic(name)
             var request = ShareFetchRequest()
             (request.groupId, request.memberId, request.topics) = (group, "m", [.init()])
             (request.maxWaitMs, request.minBytes, request.maxRecords) = (20_000, 1, 1)
             (request.topics[0].topicId, request.topics[0].partitions) = (topic.id, [.init()])
-            _ = try await cluster.callLeader(of: topic.partitionIDs[0], request)
+            request.shareAcquireMode = 1
+            let fetched = try await cluster.callLeader(of: topic.partitionIDs[0], request)
+            let first = try #require(
+                fetched.responses.first?.partitions.first?.acquiredRecords.first)
             request.shareSessionEpoch = -1
-            request.topics[0].partitions[0].acknowledgementBatches = [.init()]
-            request.topics[0].partitions[0].acknowledgementBatches[0].acknowledgeTypes = [3]
+            request.topics[0].partitions[0].acknowledgementBatches = [
+                .with {
+                    ($0.firstOffset, $0.lastOffset) = (first.firstOffset, first.firstOffset)
+                    $0.acknowledgeTypes = [type]
+                }
+            ]
             let response = try await cluster.callLeader(of: topic.partitionIDs[0], request)
             try #require(response.responses.first?.partitions.first?.acknowledgeErrorCode == 0)
         }

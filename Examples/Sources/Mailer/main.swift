@@ -36,7 +36,6 @@ func runService(_ kafka: Kafka, _ server: MailServer) async throws {
 func runWorker(_ kafka: Kafka, _ server: MailServer) async throws {
     try await kafka.admin.alterSettings(ofGroup: "mailers", ["share.auto.offset.reset": "earliest"])
     try await kafka.work(on: mails, shareGroup: "mailers", concurrency: 16) { record in
-        if record.deliveryCount > 1 { try await Task.sleep(for: .seconds(1)) }
         try await server.deliver(record.value, to: record.key)
     }
 }

@@ -5,7 +5,8 @@ enum GroupCommands {
             word: "group",
             commands: [
                 ("list", GroupList.self), ("describe", GroupDescribe.self),
-                ("reset-offsets", GroupResetOffsets.self), ("delete", GroupDelete.self),
+                ("reset-offsets", GroupResetOffsets.self), ("resend", GroupResend.self),
+                ("delete", GroupDelete.self),
             ])
     }
 }

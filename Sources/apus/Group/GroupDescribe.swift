@@ -12,7 +12,9 @@ struct GroupDescribe: ClusterCommand {
         Shows members, assignments, committed offsets, end offsets and lag. In a
         partition that is assigned and has no committed offset, every record is lag.
         A share group's offset is its first unfinished record, and its lag is the
-        number of unfinished records. If it is stalled, the last line says why.
+        number of unfinished records, apart from those that are kept or not due. A
+        second table has the records that wait or are kept. If the group is stalled,
+        the last line says why.
         For a streams group, a second table has each member's tasks.
 
           $ apus group describe billing
@@ -88,11 +90,12 @@ struct GroupDescribe: ClusterCommand {
             let progress = GroupProgress(
                 group, committed: committed, starts: starts, ends: ends, gaps: gaps, gone: gone)
             if session.usesJSON {
-                writeJSON(progress, stable, trouble, session.output)
+                writeJSON(progress, committed, stable, trouble, session.output)
             } else {
                 if number > 0 { session.output.write("\n") }
                 write(progress, session.output)
                 writeTasks(of: group, session.output)
+                writeBacklogs(committed, session.output)
                 writeHeld(progress, stable, session.output)
                 if let trouble { session.output.write(trouble.sentence.printable + "\n") }
             }
@@ -156,6 +159,29 @@ struct GroupDescribe: ClusterCommand {
         table.write(to: output)
     }
 
+    private func writeBacklogs(_ committed: [TopicPartition: CommittedOffset], _ output: Output) {
+        let all = committed.filter { !$0.value.backlog.isEmpty }.sorted { $0.key < $1.key }
+        if all.isEmpty { return }
+        var table = Table(
+            ["TOPIC", "PARTITION", "WAITING", "NEXT", "KEPT", "KEPT-OFFSETS"],
+            rightAligned: [1, 2, 4])
+        for (partition, offset) in all {
+            let backlog = offset.backlog
+            var ranges = backlog.keptOffsets.prefix(10).map {
+                $0.lowerBound == $0.upperBound
+                    ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)"
+            }
+            if backlog.keptOffsets.count > ranges.count { ranges.append("...") }
+            table.add([
+                partition.topic, "\(partition.partition)", "\(backlog.waitingCount)",
+                backlog.nextTime.map(UTCTime.text) ?? "-", "\(backlog.keptCount)",
+                ranges.isEmpty ? "-" : ranges.joined(separator: ","),
+            ])
+        }
+        output.write("\n")
+        table.write(to: output)
+    }
+
     /// Says what part of the lag a consumer of committed records cannot work off.
     private func writeHeld(
         _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ output: Output
@@ -178,8 +204,8 @@ struct GroupDescribe: ClusterCommand {
     // MARK: JSON
 
     private func writeJSON(
-        _ progress: GroupProgress, _ stable: [TopicPartition: Offset], _ trouble: GroupTrouble?,
-        _ output: Output
+        _ progress: GroupProgress, _ committed: [TopicPartition: CommittedOffset],
+        _ stable: [TopicPartition: Offset], _ trouble: GroupTrouble?, _ output: Output
     ) {
         let group = progress.group
         var object = JSONObject(output)
@@ -219,6 +245,16 @@ struct GroupDescribe: ClusterCommand {
             entry.add("member", part.members.first?.id)
             if group.kind == .share {
                 entry.add("members", each: part.members) { output.writeJSON($0.id) }
+                let backlog = committed[part.partition]?.backlog
+                entry.add("waiting", backlog?.waitingCount ?? 0)
+                entry.add("nextTime", backlog?.nextTime?.rawValue)
+                entry.add("kept", backlog?.keptCount ?? 0)
+                entry.add("keptOffsets", each: backlog?.keptOffsets ?? []) { offsets in
+                    var range = JSONObject(output)
+                    range.add("first", offsets.lowerBound)
+                    range.add("last", offsets.upperBound)
+                    range.end(line: false)
+                }
             }
             entry.end(line: false)
         }

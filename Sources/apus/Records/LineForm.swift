@@ -1,3 +1,4 @@
+internal import ApusAdministration
 internal import ApusArguments
 internal import ApusClient
 internal import ApusJSONText
@@ -22,7 +23,16 @@ struct LineForm: LineParser {
     private let separator: String?
     private let separatorBytes: Bytes
     private let null: Bytes?
-    private let headers: [RecordHeader]
+    private let fixedHeaders: [RecordHeader]
+    /// Milliseconds from the reading of a line to its due time.
+    private let delay: Int64?
+    var clock: (any Clock)?
+
+    private var headers: [RecordHeader] {
+        guard let delay, let clock else { return fixedHeaders }
+        let time = clock.wall().rawValue + min(delay, 1 << 50)
+        return fixedHeaders + [RecordHeader(QueueHeaders.due, Bytes("\(time)"))]
+    }
 
     init(_ options: Options, topic: String) throws(UsageError) {
         self.topic = topic
@@ -33,7 +43,16 @@ struct LineForm: LineParser {
         if separator == "" { throw UsageError(reason: "--key-separator needs some text") }
         separatorBytes = try options.unescaped("--key-separator") ?? Bytes("")
         null = options.text("--null").map { Bytes($0) }
-        headers = try options.pairs("--header").map { RecordHeader($0.name, Bytes($0.value)) }
+        var headers = try options.pairs("--header").map { RecordHeader($0.name, Bytes($0.value)) }
+        delay = options.text("--due").flatMap(TimeSpan.milliseconds)
+        if delay == nil,
+            let time = try options.value(
+                "--due", expecting: "a length of time such as 30s, or \(UTCTime.expected)",
+                ResetTarget.time)
+        {
+            headers.append(RecordHeader(QueueHeaders.due, Bytes("\(max(time.rawValue, 0))")))
+        }
+        fixedHeaders = headers
         partition = try options.number("--partition", in: 0...Int32.max).map { PartitionIndex($0) }
     }
 

@@ -28,6 +28,8 @@ struct ProduceCommand: ClusterCommand {
           --raw                   keeps CR and byte-order marks, also those of UTF-16
           -H, --header NAME=VALUE
                                   for each record; may be repeated
+          --due T                 share groups get the records no earlier: 30s, 1h or
+                                  5d after each is read, or 2024-05-01T10:30:00Z
           -p, --partition N       else the one in which the topic keeps the key
           -v, --details           prints the partition and offset of each line
           --acks 0|1|all          waits for no replica, the leader, or all in-sync
@@ -48,7 +50,7 @@ struct ProduceCommand: ClusterCommand {
             .topicOperand, Option("--key-separator", "TEXT", or: ["-K"]), Option("--null", "TEXT"),
             Option("--partition", "N", or: ["-p"]),
             Option("--header", "NAME=VALUE", repeats: true, or: ["-H"]),
-            Option("--acks", "0|1|all"),
+            Option("--acks", "0|1|all"), Option("--due", "T"),
             Option("--linger", "T"), Option("--from-json"), Option("--raw"),
             Option("--details", or: ["-v"]), Option("--schema", "SUBJECT"),
             Option("--key-schema", "SUBJECT"), Option("--schema-version", "N"),
@@ -103,7 +105,8 @@ struct ProduceCommand: ClusterCommand {
     }
 
     func run(_ session: ClusterSession) async throws -> ExitCode {
-        let form = try await encodingForm(session.shell)
+        var form = try await encodingForm(session.shell)
+        form.clock = session.cluster.clock
         let partitioner = try Partitioner.chosen(in: session.clientSettings)
         var settings = settings
         settings.partitioner = partitioner ?? .murmur2

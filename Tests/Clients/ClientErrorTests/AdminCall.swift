@@ -78,6 +78,9 @@ struct AdminCall: Sendable {
         AdminCall(.alterShareGroupOffsets) {
             try check(await $0.setShareOffsets(of: "g", to: [partition: .zero]).values)
         },
+        AdminCall(.resendShareRecords) {
+            _ = try await $0.resend(.resendKept, of: "g", in: partition)
+        },
         AdminCall(.deleteShareGroupOffsets) {
             try await $0.deleteShareOffsets(of: "g", topic: "t")
         },

@@ -23,6 +23,7 @@ extension ModelLog {
         case .unregisterBroker: make { $0.errorCode = codes.whole } as UnregisterBrokerResponse
         case .updateFeatures: make { $0.errorCode = codes.whole } as UpdateFeaturesResponse
         case .manageArchive: make { $0.errorCode = codes.whole } as ManageArchiveResponse
+        case .resendShareRecords: make { $0.errorCode = codes.whole } as ResendShareRecordsResponse
         case .manageStandby: make { $0.errorCode = codes.whole } as ManageStandbyResponse
         case .verifyArchive: make { $0.errorCode = codes.whole } as VerifyArchiveResponse
         case .addRaftVoter: make { $0.errorCode = codes.whole } as AddRaftVoterResponse

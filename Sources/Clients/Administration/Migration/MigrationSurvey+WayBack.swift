@@ -9,7 +9,7 @@ extension MigrationSurvey {
     /// What stands in the way of Kafka 4.3, or of 4.4 if the cluster's `metadata.version` needs it.
     package var findingsForKafka: [MigrationFinding] {
         levelFindings + aclFindings + lostSettingFindings + fileFindings + internalTopicFindings
-            + syncFindings + auditFindings + gapFindings + restartFindings
+            + syncFindings + auditFindings + gapFindings + backlogFindings + restartFindings
     }
 
     private var version: MetadataVersion {
@@ -164,6 +164,20 @@ extension MigrationSurvey {
                 "Kafka writes no audit events, and \(TopicName.audit) is an ordinary topic to it",
                 "An ACL for all topics then opens it. Delete it, or add an ACL that denies it.")
         ]
+    }
+
+    private var backlogFindings: [MigrationFinding] {
+        let waiting = MigrationFinding.blocker(
+            .group,
+            "records wait for a due time or a retry, and Kafka would deliver them at once, with finished ones between them",
+            "Stop producing records with due times, and let the group work off those that wait.")
+        let kept = MigrationFinding.blocker(
+            .group,
+            "failed records are kept, and Kafka would deliver them once more and then drop them",
+            "Send them again or discard them with 'apus group resend'.")
+        return MigrationFinding.merged(
+            backlogs.filter { $0.waiting > 0 }.map { ($0.group, waiting) }
+                + backlogs.filter { $0.kept > 0 }.map { ($0.group, kept) })
     }
 
     private var gapFindings: [MigrationFinding] {

@@ -48,6 +48,8 @@ package struct MigrationSurvey {
     var hiddenGroups: [String] = []
     /// The streams groups in which a member has a `group.instance.id`.
     var staticStreamsGroups: [String] = []
+    /// The share groups in which records wait or are kept.
+    var backlogs: [(group: String, waiting: Int64, kept: Int64)] = []
     var acls: [ACL] = []
     /// The topics in which a leader has skipped offsets (`OffsetGap`).
     var topicsWithGaps: [String] = []
@@ -62,7 +64,7 @@ extension MigrationSurvey {
 
     /// Throws if the cluster cannot be reached at all.
     ///
-    /// - Parameter goesBack: whether to read ACLs and gaps, which only `findingsForKafka` needs.
+    /// - Parameter goesBack: whether to read ACLs, gaps and waiting records, which only `findingsForKafka` needs.
     package init(_ session: any AdminSession, goesBack: Bool) async throws {
         self.init()
         let metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
@@ -81,7 +83,7 @@ extension MigrationSurvey {
         }
         let visible = metadata.topics.map(\.name)
         hiddenTopics = await ask(session) { try await $0.hiddenTopics(besides: visible) } ?? []
-        await addGroups(session)
+        await addGroups(session, goesBack: goesBack)
         guard goesBack else { return }
         acls = await ask(session, Self.allACLs) ?? []
         let gaps = await ask(session) {
@@ -99,7 +101,7 @@ extension MigrationSurvey {
         }
     }
 
-    private mutating func addGroups(_ session: any AdminSession) async {
+    private mutating func addGroups(_ session: any AdminSession, goesBack: Bool) async {
         let listing = await ask(session) { try await $0.listGroups() }
         failures += listing?.failures.map(\.description) ?? []
         func ids(ofType type: String) -> [String] {
@@ -111,6 +113,14 @@ extension MigrationSurvey {
             await add(group: id, isRequired: shareGroups.contains(id.exact), session)
         }
         await addStaticMembers(of: ids(ofType: "streams"), session)
+        guard goesBack, level(of: SupportedFeatures.shares.name) > 0 else { return }
+        for id in ids(ofType: "share") {
+            let offsets = await ask(session) { try await $0.sharePartitions(of: id) }
+            let all = (offsets ?? [:]).values.map(\.backlog).filter { !$0.isEmpty }
+            if all.isEmpty { continue }
+            let waiting = all.reduce(Int64(0)) { $0 + $1.waitingCount }
+            backlogs.append((id, waiting, all.reduce(0) { $0 + $1.keptCount }))
+        }
     }
 
     private mutating func add(group id: String, isRequired: Bool, _ session: any AdminSession) async

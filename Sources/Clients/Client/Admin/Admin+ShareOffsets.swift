@@ -31,6 +31,7 @@ extension Admin {
                         part.errorCode, "partition \(partition)", reason: part.errorMessage)
                     offsets[partition] = CommittedOffset(
                         offset: Offset(part.startOffset), lag: part.lag < 0 ? nil : part.lag)
+                    offsets[partition]?.backlog = ShareBacklog(part)
                 }
             }
             return offsets

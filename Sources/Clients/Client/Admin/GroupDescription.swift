@@ -83,6 +83,8 @@ package struct CommittedOffset: Sendable, Equatable {
     package let lag: Int64?
     /// That of the last record read; nil if the consumer did not say.
     package internal(set) var leaderEpoch: LeaderEpoch?
+    /// The records of a share group that wait or are kept.
+    package internal(set) var backlog = ShareBacklog()
 
     package init(offset: Offset, metadata: String = "", lag: Int64? = nil) {
         self.offset = offset

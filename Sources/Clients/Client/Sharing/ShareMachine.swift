@@ -134,6 +134,11 @@ struct ShareMachine: Sendable {
         guard sessions[broker]?.flight == nil,
             var session = sessions.removeValue(forKey: broker)
         else { return }
+        // The session is about to end. That releases these too, and without the backoff of a failure.
+        if phase == .closing || phase == .stopping && !held.hasAny(from: broker), session.isOpen {
+            let fetched = session.partitions
+            session.pending.removeAll { $0.type == .release && fetched.contains($0.partition) }
+        }
         let isNeeded =
             phase == .running && routes[broker] != nil || !session.pending.isEmpty
             || phase != .closing && held.hasAny(from: broker)

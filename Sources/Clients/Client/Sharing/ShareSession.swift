@@ -44,7 +44,7 @@ struct ShareSession: Sendable {
     private let memberID: String
     private var epoch: Int32 = 0
     /// The partitions that the leader has in the session.
-    private var partitions: Set<SharedPartition> = []
+    private(set) var partitions: Set<SharedPartition> = []
     var flight: Flight?
     /// Not sent yet.
     var pending: [Acknowledgement] = []

@@ -202,12 +202,12 @@ struct ShareMachineTests {
         #expect(rig.heartbeats.last?.memberEpoch == -1 && rig.machine.isClosed)
     }
 
-    @Test("records that arrive after it has stopped are released")
+    @Test("records that arrive after it has stopped are released by the end of its session")
     func lateRecords() throws {
         let rig = ShareRig()
         rig.perform { $0.close() }
         try rig.respond(.lending(0...1))
-        #expect(rig.start() == [] && rig.acknowledgements == ["0-1 release"])
+        #expect(rig.start() == [] && rig.acknowledge?.shareSessionEpoch == -1)
     }
 
     @Test("a cluster with share groups off gives an error that names the command")

@@ -43,6 +43,7 @@ import Testing
                 [
                     "errors.deadletterqueue.topic.name": "dlq.jobs",
                     "errors.deadletterqueue.copy.record.enable": "true",
+                    "share.retry.backoff.ms": "10",
                 ])
             try await eventually {
                 let settings = try? await Admin(kafka.cluster).settings(of: .group("g"))
