@@ -428,6 +428,7 @@ SCENARIOS = {
     more.a_message_is_produced_with_headers: ([1], WRITABLE),
     more.partitions_without_a_commit_count_as_lag: ([3], {}),
     more.share_groups_show_members_and_lag_and_move: ([1], {**WRITABLE, **QUICK_SHARES}),
+    more.failed_jobs_are_listed_and_sent_again: ([1], {**WRITABLE, **QUICK_SHARES}),
     more.streams_groups_show_tasks_and_lag: ([1], {"group.streams.initial.rebalance.delay.ms": 0}),
     more.an_unusable_dead_letter_topic_is_shown: ([1], {}),
     more.controllers_and_reassignments_are_shown: ([3], {}),

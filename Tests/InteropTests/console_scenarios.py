@@ -10,11 +10,12 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import wire
 from cases.security import allow
 from clients import share
-from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import AcknowledgeType, Consumer, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AclOperation, AdminClient, ResourceType
 from definitions import API
 from harness import require
@@ -237,6 +238,41 @@ def share_groups_show_members_and_lag_and_move(stage, page):
     page.sees("workers share\tEmpty\tpayments\t–")
     page.value("location.hash = '#group?name=workers'")
     page.sees("not known")
+
+
+def failed_jobs_are_listed_and_sent_again(stage, page):
+    group, address = "<b>mail</b>", stage.client["bootstrap.servers"]
+
+    def take(worker, decision, count):
+        offsets = []
+        while len(offsets) < count:
+            for message in worker.poll(0.1):
+                offsets.append(message.offset())
+                worker.acknowledge(message, decision)
+            worker.commit_sync()
+        return offsets
+
+    stage.create(["jobs"])
+    stage.produce("jobs", ["job"])
+    share.configure(address, group, {"share.delivery.count.limit": 2})
+    with share.share_consumer(address, group, "jobs") as worker:
+        take(worker, AcknowledgeType.RELEASE, 2)
+        page.open(f"{stage.url}#group?name={quote(group)}")
+        page.sees("Waiting and kept messages", "jobs-0\t0\t–\t1\t0")
+        stage.look("kept-messages")
+        page.choose("Send failed again")
+        page.choose("Send")
+        page.sees(f"Send failed messages of {group} again", "1 message sent again.")
+
+        share.create_dead_letter_topic(address, "dlq.jobs")
+        share.configure(address, group, {"errors.deadletterqueue.topic.name": "dlq.jobs"})
+        assert take(worker, AcknowledgeType.REJECT, 1) == [0]
+        require("a letter", 1, lambda: len(share.dead_letters(address, "dlq.jobs")))
+        page.choose("Send")
+        assert take(worker, AcknowledgeType.ACCEPT, 1) == [1]
+        require("what was sent", True, lambda: "1 message sent" in page.value("document.body.innerText"))
+        page.choose("Send")
+        page.sees("0 messages sent again.")
 
 
 def streams_groups_show_tasks_and_lag(stage, page):

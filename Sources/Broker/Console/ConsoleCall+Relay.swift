@@ -58,6 +58,7 @@ extension ConsoleCall {
         case "IncrementalAlterConfigs.1": try change(IncrementalAlterConfigsRequest.self)
         case "OffsetCommit.8": try change(OffsetCommitRequest.self)
         case "AlterShareGroupOffsets.0": try change(AlterShareGroupOffsetsRequest.self)
+        case "ResendShareRecords.0": try change(ResendShareRecordsRequest.self)
         case "DeleteGroups.2": try change(DeleteGroupsRequest.self)
         case "CreateAcls.2": try change(CreateAclsRequest.self)
         case "DeleteAcls.2": try change(DeleteAclsRequest.self)

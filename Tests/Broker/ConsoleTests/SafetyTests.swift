@@ -100,6 +100,7 @@ struct SafetyTests {
             "kafka/IncrementalAlterConfigs.1": IncrementalAlterConfigsRequest().encoded(version: 1),
             "kafka/OffsetCommit.8": OffsetCommitRequest().encoded(version: 8),
             "kafka/AlterShareGroupOffsets.0": AlterShareGroupOffsetsRequest().encoded(version: 0),
+            "kafka/ResendShareRecords.0": ResendShareRecordsRequest().encoded(version: 0),
             "kafka/DeleteGroups.2": DeleteGroupsRequest().encoded(version: 2),
             "kafka/CreateAcls.2": CreateAclsRequest().encoded(version: 2),
             "kafka/DeleteAcls.2": DeleteAclsRequest().encoded(version: 2),

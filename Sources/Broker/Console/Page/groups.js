@@ -58,6 +58,7 @@ function groupView(view, { name }) {
   repeat(view, async () => {
     const group = await loadGroup(name);
     const { progress, members } = group;
+    const held = progress.filter(p => p.waiting || p.kept);
     // A partition's first commit is not a burst of reading, so it starts another series.
     const committed = progress.map(p => p.offset).filter(offset => offset !== undefined);
     const read = samplesOf(`read ${committed.length} ${name}`).add(sum(committed));
@@ -66,6 +67,7 @@ function groupView(view, { name }) {
       heading(
         name,
         action('Move offsets', () => moveOffsets(group)),
+        isShare(group) && action('Send failed again', () => resend(group)),
         action('Delete group', () => deleteGroup(group)),
       ),
       facts({
@@ -96,9 +98,23 @@ function groupView(view, { name }) {
         'No committed offsets.',
       ),
       isShare(group)
-        ? note('A share group waits at its first unfinished message. Only unfinished ones are lag.')
+        ? note('A share group waits at its first unfinished message. Only unfinished ones are lag, unless they are kept or not due.')
         : committed.length < progress.length &&
           note('Without a commit, every message of a partition counts as lag.'),
+      held.length > 0 && [
+        el('h2', 'Waiting and kept messages'),
+        table(held, {
+          Partition: idOf,
+          'Waiting.number': p => count(p.waiting ?? 0),
+          Next: p => (p.waiting ? time(p.next) : '–'),
+          'Kept.number': p => count(p.kept ?? 0),
+          'Kept offsets': p =>
+            p.keptOffsets?.slice(0, 40).map((offset, at, all) =>
+              at % 2
+                ? [offset > all[at - 1] && ['–', messageLink(p, offset)], ' ']
+                : messageLink(p, offset)),
+        }),
+      ],
       el('h2', 'Members'),
       table(
         members ?? [],
@@ -116,4 +132,50 @@ function groupView(view, { name }) {
       ),
     );
   });
+}
+
+/** Sends kept messages and dead letters again, as `apus group resend` does. @param {Group} group */
+function resend({ name }) {
+  const result = el('p', 'Kept messages and dead letters go to this share group again.');
+  offer(`Send failed messages of ${name} again`, 'Send', result,
+    () => apus('group', 'resend', named('group', name)),
+    async () => {
+      const { progress } = await loadGroup(name);
+      let [sent, skipped] = [0n, ''];
+      /** @param {Partition} p @param {object} request */
+      async function send(p, request) {
+        const response =
+          await kafka('ResendShareRecords', { ...p, group: name, ...request }, p.leader);
+        sent += response.count;
+        if (response.skipped) skipped = ` Some were skipped, such as ${response.reason}.`;
+        fill(result, `${counted(sent, 'message')} sent again.${skipped}`);
+        return response;
+      }
+      fill(result, '0 messages sent again.');
+      for (const p of progress) if (p.kept) await send(p, { last: -1, targets: [] });
+      const owners = [{ type: 32, name, keys: ['errors.deadletterqueue.topic.name'] }];
+      const { results } = await kafka('DescribeConfigs', { owners });
+      const topic = results[0].settings[0]?.value?.trim();
+      const targets = [...new Set(progress.map(p => p.topic))];
+      if (!topic || !targets.length) return null;
+      const memory = `${name}.resent`;
+      const { found: [known], gap } = await askCoordinators('__consumer_offsets', async id => {
+        const { groups: [group] } = await kafka('OffsetFetch', { groups: [{ name: memory }] }, id);
+        // 16 is NOT_COORDINATOR.
+        return group.error === 16 ? [] : [{ id, offsets: flatten(check(group).topics) }];
+      });
+      if (!known) throw Error(`The group ${memory} cannot be read now: ${gap}.`);
+      for (const p of flatten((await metadata([topic])).topics.map(check))) {
+        let first = larger(known.offsets.find(o => idOf(o) === idOf(p))?.offset ?? 0n, 0n);
+        for (let last = -1n; last < 0 || first <= last;) {
+          const { next, end } = await send(p, { action: 2, first, last, targets });
+          if (next <= first) break;
+          [first, last] = [next, end - 1n];
+          const topics = nest([p], () => ({ index: p.index, offset: next, epoch: -1, note: '' }));
+          const request = { group: memory, generation: -1, member: '', topics };
+          flatten((await kafka('OffsetCommit', request, known.id)).topics).forEach(check);
+        }
+      }
+      return null;
+    });
 }

@@ -7,6 +7,7 @@ const exactUTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 // A layout is a number's size in bytes, f64, text, blob, [element] or {field: layout}.
 // In a response, {orNull: layout} is a structure that may be null, and a field of the layout
 // `apusNumber` is the 64-bit number in Apus's tagged field, if there is one.
+// `{tag, of: layout}` is any other tagged field.
 // `apusGaps` asks for skipped offsets, or lists them.
 // 64-bit numbers are BigInts, so none is rounded. All versions here are flexible (KIP-482).
 const [i8, i16, i32, i64, f64, text, blob] = [1, 2, 4, 8, 'f64', 'text', 'blob'];
@@ -68,7 +69,9 @@ const apis = {
       offsets: taskOffsets, ends: taskOffsets, has: roles, target: roles, classic: i8 }],
     rights: i32 }] }],
   DescribeShareGroupOffsets: [1, { groups: [{ name: text, topics: [{}] }] }, { groups: [{
-    name: text, topics: withID({ offset: i64, epoch: i32, unfinished: i64, ...outcome }),
+    name: text, topics: withID({ offset: i64, epoch: i32, unfinished: i64, ...outcome,
+      waiting: { tag: 10000, of: i64 }, next: { tag: 10001, of: i64 },
+      kept: { tag: 10002, of: i64 }, keptOffsets: { tag: 10003, of: [i64] } }),
     ...outcome }] }],
   DescribeConfigs: [4,
     { owners: [{ type: i8, name: text, keys: [text] }], synonyms: i8, meanings: i8 },
@@ -111,6 +114,9 @@ const apis = {
     { topics: perPartition({ error: i16 }) }],
   AlterShareGroupOffsets: [0, { group: text, topics: perPartition({ offset: i64 }) },
     { ...outcome, topics: withID(outcome) }],
+  ResendShareRecords: [0,
+    { group: text, action: i8, topic: text, index: i32, first: i64, last: i64, targets: [text] },
+    { ...outcome, count: i64, skipped: i64, reason: text, next: i64, end: i64 }],
   DeleteGroups: [2, { names: [text] }, { results: [{ name: text, error: i16 }] }],
   CreateAcls: [2, { acls: [binding] }, { results: [outcome] }],
   DeleteAcls: [2, { filters: [binding] },
@@ -204,13 +210,15 @@ function decode(whole, buffer) {
       const part = /** @type {Decoded} */ (layout)[name];
       if (part === apusNumber) taggedName = name;
       else if (part === apusGaps) fields.gaps = [];
-      else fields[name] = read(part);
+      else if (!part.tag) fields[name] = read(part);
     }
     for (let tagged = varint(); tagged > 0; tagged--) {
       const [tag, start] = [varint(), take(varint())];
       if (taggedName && tag === apusTag) fields[taggedName] = view.getBigInt64(start);
       for (let at = start; tag === gapsTag && at + 16 <= position; at += 16)
         fields.gaps?.push([view.getBigInt64(at), view.getBigInt64(at + 8)]);
+      for (const [name, part] of Object.entries(/** @type {Decoded} */ (layout)))
+        if (part.tag === tag) fields[name] = decode(part.of, buffer.slice(start, position));
     }
     return fields;
   }

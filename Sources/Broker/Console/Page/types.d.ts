@@ -75,6 +75,12 @@ interface Progress extends Partition {
   readers?: number;
   /** The lag of a share group as its coordinator counts it; negative if it is not known. */
   unfinished?: bigint;
+  /** A share group's messages that wait, and when the first is due. Undefined without any. */
+  waiting?: bigint;
+  next?: bigint;
+  /** Those that it keeps, and the first and last offsets of their first ranges. */
+  kept?: bigint;
+  keptOffsets?: bigint[];
 }
 
 interface Group {
