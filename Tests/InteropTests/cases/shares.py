@@ -1,5 +1,6 @@
 """Share groups, with confluent-kafka's ShareConsumer."""
 
+import time
 from contextlib import ExitStack, contextmanager
 
 from clients import share
@@ -84,7 +85,8 @@ def released(context: Context):
         fails = message.offset() == 3 or (message.offset(), message.delivery_count()) == (6, 1)
         return AcknowledgeType.RELEASE if fails else AcknowledgeType.ACCEPT
 
-    with queue(context, BATCH, {"share.delivery.count.limit": 4}) as address:
+    settings = {"share.delivery.count.limit": 4, "share.retry.backoff.ms": 50}
+    with queue(context, BATCH, settings) as address:
         counts = work_off(address, decide)
     assert counts == {offset: [1] for offset in range(BATCH)} | {3: [1, 2, 3, 4], 6: [1, 2]}, counts
 
@@ -106,3 +108,38 @@ def dead_letters(context: Context):
         (GROUP, TOPIC, "0", "2", "1", b"job 2"),
         (GROUP, TOPIC, "0", "7", "2", b"job 7"),
     }, letters
+
+
+@case("share groups: a job waits for its due time and for its retry, across a restart", own_process=True)
+def waiting(context: Context):
+    def now() -> int:
+        return time.time_ns() // 1_000_000
+
+    def work(address: str, count: int) -> list[tuple[int, int, int]]:
+        """Releases the first delivery of offset 2. Returns each delivery's offset, count and time."""
+        seen = []
+        with share.share_consumer(address, GROUP, TOPIC) as worker:
+            while len(seen) < count:
+                messages = poll(worker)
+                seen += [(message.offset(), message.delivery_count(), now()) for message in messages]
+                acknowledge(worker, messages, decide)
+        return seen
+
+    def decide(message):
+        fails = (message.offset(), message.delivery_count()) == (2, 1)
+        return AcknowledgeType.RELEASE if fails else AcknowledgeType.ACCEPT
+
+    with context.own_broker(share.BROKER_SETTINGS) as broker:
+        sending = Sending(broker.address)
+        due = now() + 3000
+        for number, at in enumerate([now() + 5 * 86_400_000, due, None]):
+            headers = () if at is None else (("apus-due-time", b"%d" % at),)
+            sending.send(TOPIC, 0, Record(None, b"job %d" % number, headers))
+        sending.finish()
+        seen = work(broker.address, 2)
+        broker.restart_after_kill()
+        seen += work(broker.address, 3 - len(seen))
+        require("the lag", [0], lambda: share.lags(broker.address, GROUP))
+    times = {(offset, count): at for offset, count, at in seen}
+    assert sorted(times) == [(1, 1), (2, 1), (2, 2)], seen
+    assert times[1, 1] >= due and times[2, 2] - times[2, 1] >= 500, (due, seen)

@@ -47,7 +47,7 @@ final class JobRounds: SideClient, @unchecked Sendable {
 
     override func step() {
         let settings = [
-            ("share.record.lock.duration.ms", "1000"),
+            ("share.record.lock.duration.ms", "1000"), ("share.retry.backoff.ms", "50"),
             ("errors.deadletterqueue.topic.name", JobList.deadLetterTopic),
         ]
         let request = IncrementalAlterConfigsRequest(group: Self.group, settings)

@@ -1,7 +1,9 @@
+internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// Creates a share group's topics and sets its configuration, and at the end watches its lag.
+/// Creates a share group's topics and sets its configuration, and at the end watches its lag and discards the records
+/// that it keeps.
 ///
 /// The dead-letter topic is unusable at times: it may be created late, and may have a single replica.
 ///
@@ -9,14 +11,15 @@ internal import ApusWireProtocol
 final class ShareAdmin: SideClient, @unchecked Sendable {
     typealias Offsets = DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePartition
 
-    private let rules: ShareRules
+    private let ledger: ShareLedger
+    private var rules: ShareRules { ledger.rules }
     /// The topic and the configuration exist.
     private(set) var isReady = false
     /// By partition, from the last response.
     private(set) var offsets: [Int: Offsets] = [:]
 
-    init(_ rules: ShareRules, in scene: ClusterScene, seed: UInt64) {
-        self.rules = rules
+    init(_ ledger: ShareLedger, in scene: ClusterScene, seed: UInt64) {
+        self.ledger = ledger
         super.init("admin", pace: 50...200, in: scene, seed: seed)
     }
 
@@ -73,7 +76,25 @@ final class ShareAdmin: SideClient, @unchecked Sendable {
                     offsets[Int(part.partitionIndex)] = part
                 }
             }
-            link.later(200...400) { [self] in describe() }
+            let kept = offsets.sorted { $0.key < $1.key }.flatMap { index, part in
+                stride(from: 1, to: part.keptOffsets.count, by: 2).map {
+                    (partition: index, offsets: part.keptOffsets[$0 - 1]...part.keptOffsets[$0])
+                }
+            }
+            discard(kept[...])
         }
+    }
+
+    private func discard(_ kept: ArraySlice<(partition: Int, offsets: ClosedRange<Int64>)>) {
+        guard let (index, range) = kept.first else {
+            return link.later(200...400) { [self] in describe() }
+        }
+        ledger.kept[index].formUnion(range)
+        var request = ResendShareRecordsRequest()
+        (request.groupId, request.action) = (ShareRules.group, ResendAction.discardKept.rawValue)
+        (request.topic, request.partition) = (ShareRules.topic, Int32(index))
+        (request.firstOffset, request.lastOffset) = (range.lowerBound, range.upperBound)
+        let leader = partition(ShareRules.topic, Int32(index))?.leader.rawValue ?? -1
+        link.ask(leader, request, version: 0) { [self] _ in discard(kept.dropFirst()) }
     }
 }

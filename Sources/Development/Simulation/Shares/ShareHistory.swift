@@ -1,4 +1,5 @@
 internal import ApusPrimitives
+internal import ApusRecordFormat
 internal import ApusWireProtocol
 
 /// What the members of a share group were given of one partition, and what they said of it.
@@ -7,10 +8,11 @@ internal import ApusWireProtocol
 /// - In one `LeaderTerm` a record has one holder at a time, and no delivery count twice.
 /// - No delivery count exceeds the limit, or falls to one whose release was confirmed.
 /// - A record whose acceptance or rejection was confirmed is not delivered again.
+/// - A record is not delivered before its due time, nor before the backoff after a confirmed release is over.
 /// - The acknowledgements of a member that holds the records are not refused.
 /// - An offset gets another record only as `LogLosses` allows.
 ///
-/// After a power cut without a synced topic, only the limit and the last rule hold. The group may have forgotten what it
+/// After a power cut without a synced topic, only the limit, due times and the last rule hold. The group may have forgotten what it
 /// confirmed. It may also start over at any later time, when its coordinator initializes the partition again.
 final class ShareHistory {
     struct Record {
@@ -21,6 +23,8 @@ final class ShareHistory {
         var finished: (type: AcknowledgeType, at: MonotonicTime)?
         /// The last release that was confirmed.
         var released: (count: Int16, at: MonotonicTime)?
+        /// The earliest end of the backoff after that release.
+        var waitsUntil: MonotonicTime?
         var value: Bytes?
     }
 
@@ -45,6 +49,8 @@ final class ShareHistory {
     /// A power cut may have taken records, dead letters and the group's state.
     var mayHaveLost = false
     var losses = LogLosses()
+    /// When each member last took the partition out of a session. Records that it held then cause no backoff.
+    var partings: [String: MonotonicTime] = [:]
 
     /// Milliseconds by which a broker's idea of the present may lag within one turn of its loop.
     private static let slack: Int64 = 50
@@ -91,6 +97,15 @@ final class ShareHistory {
         return delivery
     }
 
+    func requireDue(_ record: LoggedRecord) {
+        guard let due = record.headers[QueueHeaders.due].flatMap({ Int64($0) }) else { return }
+        let early = due - clock.wall().rawValue
+        judge.require(
+            early <= 0
+                || judge.excuse(.offsetUsedAgain, if: losses.mayBeUsedAgain(Int(record.offset))),
+            "\(name(record.offset)) is delivered \(early) ms before its due time")
+    }
+
     private func problem(of new: Delivery, after record: Record) -> String? {
         let fetch = new.fetch
         if new.offset >= deletedBelow, let problem = confirmation(against: new, in: record),
@@ -117,6 +132,11 @@ final class ShareHistory {
         }
         if let (count, time) = record.released, time <= new.fetch.sent, new.count <= count {
             return "though its release with count \(count) was confirmed"
+        }
+        if let (_, time) = record.released, time <= new.fetch.sent, let end = record.waitsUntil,
+            new.received < end
+        {
+            return "\(end.milliseconds(since: new.received)) ms before its backoff is over"
         }
         return nil
     }
@@ -176,7 +196,13 @@ final class ShareHistory {
             guard records[delivery.offset]?.finished == nil else { return }
             records[delivery.offset]?.finished = (acknowledgement.type, now)
             confirmedCount += 1
-        case .release where isSameTerm: records[delivery.offset]?.released = (delivery.count, now)
+        case .release where isSameTerm:
+            records[delivery.offset]?.released = (delivery.count, now)
+            let hasParted = partings[request.member].map { $0 > delivery.fetch.sent } ?? false
+            let isOwn = acknowledgement.lockedUntil > now && delivery.fetch.isSessionIntact()
+            let wait = rules.backoff(afterDeliveries: delivery.count)
+            records[delivery.offset]?.waitsUntil =
+                hasParted || !isOwn ? nil : request.sent.adding(milliseconds: wait)
         // A renewal that comes after the lock's end may succeed because the record is finished.
         case .renew where isSameTerm && delivery.lockedUntil > now:
             delivery.lockedUntil = lockEnd(request)

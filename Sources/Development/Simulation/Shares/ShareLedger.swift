@@ -4,7 +4,7 @@ internal import ApusPrimitives
 /// What was promised to the members of a share group, and what its coordinators have stored, by partition.
 ///
 /// Its audit requires of every record from the first start offset on, unless it was deleted:
-/// - It was accepted or rejected, or has used up its deliveries.
+/// - It was accepted or rejected, or has used up its deliveries. Then a group that keeps records has listed it.
 /// - With dead letters, it has one unless it was accepted. No other record has one.
 /// - With `read_committed`, it was not delivered if its transaction was aborted.
 ///
@@ -14,6 +14,8 @@ final class ShareLedger {
     let rules: ShareRules
     let histories: [ShareHistory]
     var stored: [StoredShareState]
+    /// By partition, the offsets that the group has listed as kept.
+    var kept: [Set<Int64>]
     let transactions: TransactionLedger
     private let nodes: [SimulatedNode]
     private let judge: Judge
@@ -32,6 +34,7 @@ final class ShareLedger {
             ShareHistory(partition: $0, rules: rules, judge: scene.judge, clock: scene.agenda.clock)
         }
         stored = histories.map { StoredShareState(of: $0) }
+        kept = histories.map { _ in [] }
         transactions = TransactionLedger(partitions: rules.partitions, judge: scene.judge)
         terms = histories.map { _ in (nil, scene.agenda.now, .none) }
     }
@@ -150,6 +153,11 @@ final class ShareLedger {
             !judge.excuse(.lostDeadLetter, if: history.mayHaveLost && mayBeArchived)
         {
             return "is lost: it was not accepted, and has no dead letter"
+        }
+        if rules.keepsFailedRecords, !rules.hasDeadLetters, known.rejections == 0,
+            !kept[history.partition].contains(record.offset)
+        {
+            return "is lost: it was not accepted, and is not kept"
         }
         return mayBeArchived
             ? nil : "is lost after the deliveries \(known.deliveries.map(\.count))"

@@ -27,14 +27,7 @@ final class ShareProducer: SideClient, @unchecked Sendable {
         let leader = partition(ShareRules.topic, index)?.leader.rawValue ?? -1
         // The largest batches are wider than the window.
         let count = 1 + random.below(random.chance(25) ? 150 : [3, 20][random.below(2)])
-        let records = (0..<Int32(count)).map {
-            (
-                key: Bytes?.none,
-                value: RecordMark(producer: 0, number: nextNumber + $0).encoded(padding: 0)
-            )
-        }
-        nextNumber += Int32(count)
-        let batch = RecordBatchBuilder.batch(records, at: scene.agenda.clock.wall())
+        let batch = self.batch(of: count)
         var request = ProduceRequest(batch, to: ShareRules.topic, partitions: index..<index + 1)
         request.timeoutMs = 1000
         link.ask(leader, request, version: 12) { [self] result in
@@ -49,6 +42,24 @@ final class ShareProducer: SideClient, @unchecked Sendable {
                 index, below: max(end - Int64(random.below([1, 60][random.below(2)])), 0),
                 at: leader)
         }
+    }
+
+    /// No record of it has a due time, or some, or all.
+    private func batch(of count: Int) -> Bytes {
+        let (now, longest) = (scene.agenda.clock.wall(), ledger.rules.longestWait)
+        let dueThirds = longest == 0 ? 0 : random.below(4)
+        var builder = RecordBatchBuilder()
+        for _ in 0..<count {
+            var headers: [RecordHeader] = []
+            if dueThirds > 0, random.below(3) < dueThirds {
+                let due = now.rawValue - 100 + Int64(random.below(longest))
+                headers = [RecordHeader(QueueHeaders.due, Bytes("\(due)"))]
+            }
+            let value = RecordMark(producer: 0, number: nextNumber).encoded(padding: 0)
+            builder.append(timestamp: now, key: nil, value: value, headers: headers)
+            nextNumber += 1
+        }
+        return builder.buildUncompressed()
     }
 
     private func delete(_ index: Int32, below offset: Int64, at leader: Int32) {

@@ -23,6 +23,13 @@ struct ShareRules: Sendable {
     let deletesRecords: Bool
     /// Members also drop connections on which they await a response.
     let dropsRequests: Bool
+    /// In milliseconds. It doubles up to `longestBackoff`.
+    let firstBackoff: Int64
+    /// The most milliseconds by which a record is due after it is produced; 0 if none has a due time.
+    let longestWait: Int
+    let keepsFailedRecords: Bool
+
+    static let longestBackoff: Int64 = 2000
 
     init(_ random: inout SeededRandom, isSynced: Bool, isUnclean: Bool, sabotage: Sabotage) {
         self.isSynced = isSynced
@@ -37,6 +44,15 @@ struct ShareRules: Sendable {
         copiesDeadLetters = random.chance(2)
         deletesRecords = random.chance(3)
         dropsRequests = random.chance(2)
+        // Each sabotage has a seed that is quick to find it, in a group without waits.
+        let waits = sabotage == .none
+        firstBackoff = waits ? [0, 100, 500][random.below(3)] : 0
+        longestWait = waits ? [0, 1000, 8000, 20_000][random.below(4)] : 0
+        keepsFailedRecords = waits && !random.chance(5)
+    }
+
+    func backoff(afterDeliveries count: Int16) -> Int64 {
+        min(firstBackoff << (count - 1), Self.longestBackoff)
     }
 
     /// Creates the group's topic.
@@ -61,6 +77,9 @@ struct ShareRules: Sendable {
             ("share.record.lock.duration.ms", "\(lockDuration)"),
             ("share.delivery.count.limit", "\(deliveryLimit)"),
             ("share.partition.max.record.locks", "100"),
+            ("share.retry.backoff.ms", "\(firstBackoff)"), ("share.retry.backoff.multiplier", "2"),
+            ("share.retry.backoff.max.ms", "\(Self.longestBackoff)"),
+            ("share.keep.failed.records", "\(keepsFailedRecords)"),
             ("share.auto.offset.reset", startsAtLatest ? "latest" : "earliest"),
             ("share.isolation.level", readsCommitted ? "read_committed" : "read_uncommitted"),
         ]

@@ -58,7 +58,7 @@ package final class ShareSeed: NodesSeed {
         if !rules.isSynced { scene.judge.take(.unsyncedTopic) }
         if rules.isUnclean { scene.judge.take(.uncleanElection) }
         let ledger = ShareLedger(rules, in: scene)
-        admin = ShareAdmin(rules, in: scene, seed: random.next())
+        admin = ShareAdmin(ledger, in: scene, seed: random.next())
         producer = ShareProducer(ledger, in: scene, seed: random.next())
         members = (0..<2 + random.below(3)).map {
             ShareMember("member-\($0)", ledger, in: scene, seed: random.next())

@@ -39,6 +39,7 @@ extension ShareSession {
         (request.groupId, request.memberId) = (ShareRules.group, memberID)
         (request.shareSessionEpoch, request.isRenewAck) = (epoch, Self.renews(acknowledgements))
         request.topics = acknowledgements.isEmpty ? [] : [topic]
+        if epoch == -1 { notePartings(from: Array(ledger.histories.indices)) }
         trace("acknowledges", acknowledgements)
         send(request) { [self] response, exchanges in
             guard let response, succeeded(response.errorCode, acknowledgements) else {
@@ -71,6 +72,9 @@ extension ShareSession {
         forgotten.topicId = member.topicID
         forgotten.partitions = partitions.filter { !wanted.contains($0) }.map { Int32($0) }
         if epoch > 0, !forgotten.partitions.isEmpty { request.forgottenTopicsData = [forgotten] }
+        notePartings(
+            from: epoch > 0 ? forgotten.partitions.map { Int($0) } : Array(ledger.histories.indices)
+        )
         partitions = wanted
         trace("fetches \(wanted), at most \(request.maxRecords)", acknowledgements)
         send(request) { [self, request] response, exchanges in
@@ -93,6 +97,10 @@ extension ShareSession {
                 count == 0 || response.acquisitionLockTimeoutMs == ledger.rules.lockDuration,
                 "\(memberID) is told that locks last \(response.acquisitionLockTimeoutMs) ms")
         }
+    }
+
+    private func notePartings(from indices: [Int]) {
+        for index in indices { ledger.histories[index].partings[memberID] = scene.agenda.now }
     }
 
     private static func partition(
@@ -174,6 +182,7 @@ extension ShareSession {
                     offset, count: range.deliveryCount,
                     value: record.isControl ? nil : record.value,
                     by: fetch)
+                history.requireDue(record)
                 count += 1
             }
         }

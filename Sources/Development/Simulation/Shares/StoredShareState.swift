@@ -4,7 +4,8 @@ internal import ApusWireProtocol
 /// The state of one share partition, replayed from the committed records of `__share_group_state`.
 ///
 /// It requires:
-/// - The start offset and the delivery counts never fall, and a finished record stays finished.
+/// - The start offset and the delivery counts never fall, and a finished record stays finished. Inside a due span
+///   it has no range.
 /// - No offset is in two ranges of a snapshot.
 /// - A record is stored as accepted only if a member has accepted it.
 ///
@@ -54,7 +55,10 @@ struct StoredShareState {
             }
         }
         for offset in Set(entries.keys).union(next.keys).sorted() {
-            store(next[offset] ?? Entry(), at: offset)
+            let isInSpan = snapshot.dueSpans.contains {
+                $0.firstOffset <= offset && offset <= $0.lastOffset
+            }
+            if next[offset] != nil || !isInSpan { store(next[offset] ?? Entry(), at: offset) }
         }
     }
 

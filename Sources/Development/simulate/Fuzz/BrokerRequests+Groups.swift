@@ -122,6 +122,9 @@ extension BrokerRequests {
         var deletion = DeleteShareGroupOffsetsRequest()
         (deletion.groupId, deletion.topics) = (join.groupId, [.init()])
         deletion.topics[0].topicName = name
-        return [join, describe, leave, alter, offsets, deletion]
+        var resend = ResendShareRecordsRequest()
+        (resend.groupId, resend.topic, resend.targets) = (join.groupId, name, [name])
+        resend.action = ResendAction.resendLetters.rawValue
+        return [join, describe, leave, alter, offsets, resend, deletion]
     }
 }
