@@ -181,7 +181,14 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "A share group cannot write its dead letters or its state on {{ $labels.instance }}. apus cluster says which, and why."
+          summary: "A share group cannot write its dead letters or its state, or keeps too many jobs, on {{ $labels.instance }}. apus cluster says which, and why."
+
+      - alert: ApusShareGroupKeepsRecords
+        expr: sum by (job, sharegroup, topic) (kafka_sharegroup_kept_records) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.topic }} have failed in {{ $labels.sharegroup }}. Send them again or discard them with apus group resend."
 
       - alert: ApusShareGroupDropsRecords
         expr: sum by (job, sharegroup, reason) (increase(kafka_server_share_dropped_records_total{reason!="rejected"}[15m])) > 0
