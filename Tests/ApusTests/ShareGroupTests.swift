@@ -84,8 +84,10 @@ internal import Testing
         let check = await desk.run("migrate check --back")
         #expect(check.code != .success && check.output.contains("records wait for a due time"))
 
-        for (option, reason) in [("--due 8d", "retention.ms"), ("-H apus-due-time=soon", "digits")]
-        {
+        for (option, reason) in [
+            ("--due 8d", "retention.ms"), ("--due 160h", "retention.ms"),
+            ("-H apus-due-time=soon", "digits"),
+        ] {
             let refused = await desk.run("produce jobs \(option)", input: "never\n")
             #expect(refused.code == .failed && refused.errors.contains(reason))
         }

@@ -96,7 +96,10 @@ extension ResendShareRecordsRequest: GuardedRequest {
         }
         let isAllowed =
             access.allows(.read, .topic(topic))
-            && targets.allSatisfy { access.allows(.write, .topic($0)) }
+            // A letter may name any record of a target, and the broker then reads that.
+            && targets.allSatisfy {
+                access.allows(.write, .topic($0)) && access.allows(.read, .topic($0))
+            }
         return isAllowed ? .allowed : .refused(.error(.topicAuthorizationFailed))
     }
 }

@@ -134,8 +134,10 @@ struct ProduceValidation {
         var rules = RecordRules()
         rules.requiresKeys = topic.compacts
         rules.now = now
+        // The last tenth of the retention is left for working on the record.
         rules.longestWait = min(
-            topic.lifetime < 0 ? .max : topic.lifetime, QueueHeaders.longestWait)
+            topic.lifetime < 0 ? .max : topic.lifetime - topic.lifetime / 10,
+            QueueHeaders.longestWait)
         if topic.timestampType == .createTime {
             rules.waitsFromTimestamp = topic.agesFromTimestamp && topic.lifetime >= 0
             rules.earliest = now.advanced(by: -topic.timestampBeforeMaxMilliseconds)

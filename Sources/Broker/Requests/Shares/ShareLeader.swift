@@ -92,7 +92,12 @@ package final class ShareLeader: Sendable {
         let driver = try partitions.attach(
             key, to: try LedPartition(key, in: cluster), in: cluster, on: loop)
         defer { driver.detach() }
-        try driver.step { (machine, now) throws(Refusal) in try machine.submit(order, at: now) }
+        try driver.step { (machine, now) throws(Refusal) in
+            if machine.holdsRecords, let start = try? driver.logStart() {
+                machine.logStarts(at: start)
+            }
+            try machine.submit(order, at: now)
+        }
     }
 
     var context: ShareContext { partitions.context }

@@ -175,8 +175,13 @@ extension MigrationSurvey {
             .group,
             "failed records are kept, and Kafka would deliver them once more and then drop them",
             "Send them again or discard them with 'apus group resend'.")
+        let unread = MigrationFinding.note(
+            .group,
+            "no member has come to some records, so this check cannot tell whether they wait for a due time",
+            "If producers set due times, let the group catch up, and check again.")
         return MigrationFinding.merged(
             backlogs.filter { $0.waiting > 0 }.map { ($0.group, waiting) }
+                + laggingShareGroups.map { ($0, unread) }
                 + backlogs.filter { $0.kept > 0 }.map { ($0.group, kept) })
     }
 

@@ -50,6 +50,8 @@ package struct MigrationSurvey {
     var staticStreamsGroups: [String] = []
     /// The share groups in which records wait or are kept.
     var backlogs: [(group: String, waiting: Int64, kept: Int64)] = []
+    /// They know no due time of a record that no member has come to.
+    var laggingShareGroups: [String] = []
     var acls: [ACL] = []
     /// The topics in which a leader has skipped offsets (`OffsetGap`).
     var topicsWithGaps: [String] = []
@@ -116,6 +118,9 @@ extension MigrationSurvey {
         guard goesBack, level(of: SupportedFeatures.shares.name) > 0 else { return }
         for id in ids(ofType: "share") {
             let offsets = await ask(session) { try await $0.sharePartitions(of: id) }
+            if offsets?.values.contains(where: { $0.lag ?? 0 > 0 }) == true {
+                laggingShareGroups.append(id)
+            }
             let all = (offsets ?? [:]).values.map(\.backlog).filter { !$0.isEmpty }
             if all.isEmpty { continue }
             let waiting = all.reduce(Int64(0)) { $0 + $1.waitingCount }
