@@ -11,6 +11,14 @@ internal import Synchronization
 ///
 /// The node that a client talks to writes the event, just before the response leaves. Callable from any thread.
 package final class RequestAudit: Sendable {
+    /// Where a broker finds what a request replaces.
+    struct BrokerState: Sendable {
+        let view: CurrentView
+        /// Call it before the commit is handled. Its result gives a change its `from`.
+        let earlierOffsets:
+            @Sendable (OffsetCommitRequest, MetadataImage) -> @Sendable (AuditChange) -> AuditChange
+    }
+
     private struct Activity: Hashable {
         let connection: UInt64
         let api: APIKey
@@ -31,12 +39,12 @@ package final class RequestAudit: Sendable {
     private let clock: any Clock
     private let image: @Sendable () -> MetadataImage
     /// nil on a controller.
-    private let broker: (view: CurrentView, coordinators: Coordinators)?
+    private let broker: BrokerState?
     private let activities = Mutex(Activities())
     private let commits = Mutex(CommitWatch())
 
     init(
-        _ trail: AuditTrail, of broker: (view: CurrentView, coordinators: Coordinators)?,
+        _ trail: AuditTrail, of broker: BrokerState?,
         clock: any Clock,
         image: @escaping @Sendable () -> MetadataImage
     ) {
@@ -82,9 +90,7 @@ package final class RequestAudit: Sendable {
     ) -> (@Sendable (Request.Response) -> Void)? {
         guard request.isChange else { return nil }
         let before = image()
-        let offsets = broker.flatMap { broker in
-            request.commit.map { EarlierOffsets(of: $0, in: before, broker.coordinators) }
-        }
+        let withEarlierOffset = request.commit.flatMap { broker?.earlierOffsets($0, before) }
         return { [self] response in
             if let connection, let name = request.activity(response), name.utf8.count <= 512,
                 !begins(Activity(connection: connection, api: head.apiKey, name: name.exact))
@@ -104,7 +110,7 @@ package final class RequestAudit: Sendable {
             if head.apiKey != CreateTopicsRequest.apiKey {
                 event.changes = event.changes.map(withInheritedValue)
             }
-            if let offsets { event.changes = event.changes.map(offsets.completing) }
+            if let withEarlierOffset { event.changes = event.changes.map(withEarlierOffset) }
             trail.record(event)
         }
     }

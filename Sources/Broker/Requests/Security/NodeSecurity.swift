@@ -164,7 +164,13 @@ package final class NodeSecurity: Sendable {
         of broker: (view: CurrentView, coordinators: Coordinators)?,
         _ image: @escaping @Sendable () -> MetadataImage
     ) -> RequestAudit? {
-        auditTrail.map { RequestAudit($0, of: broker, clock: world.clock, image: image) }
+        let state = broker.map { view, coordinators in
+            RequestAudit.BrokerState(view: view) { commit, image in
+                let offsets = EarlierOffsets(of: commit, in: image, coordinators)
+                return { offsets.completing($0) }
+            }
+        }
+        return auditTrail.map { RequestAudit($0, of: state, clock: world.clock, image: image) }
     }
 
     /// With ZooKeeper, Kafka's brokers need not be super users, but here they must elect a leader before
