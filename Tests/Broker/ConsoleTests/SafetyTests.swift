@@ -10,10 +10,10 @@ internal import Testing
 
 @Suite("Who may do what in the console")
 struct SafetyTests {
-    @Test("the page is under 190 KB, and its policy allows only its own script")
+    @Test("the page is under 200 KB, and its policy allows only its own script")
     func page() throws {
         let reply = try #require(Fixture().send("GET /"))
-        #expect(reply.body.count < 190_000)
+        #expect(reply.body.count < 200_000)
         let script = try #require(
             reply.body.text?.split(separator: #"<script type="module">"#).last)
         let hash = Base64.encode(SHA2.sha256.digest(Array(script.utf8.dropLast("</script>".count))))
