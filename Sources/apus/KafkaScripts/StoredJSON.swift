@@ -5,7 +5,7 @@ internal import ApusWireProtocol
 /// A key or a value of an internal topic as Kafka's JSON. Bytes are in Base64. Fields that the
 /// version lacks are left out, and so are tagged fields that have their initial values.
 struct StoredJSON {
-    /// By message, the tagged fields of Kafka's definitions.
+    /// By message, the tagged fields of Kafka's records.
     static let taggedFields: [String: Set<String>] = [
         "OffsetCommitValue": ["topicId"],
         "ConsumerGroupMetadataValue": ["metadataHash"],
@@ -16,8 +16,8 @@ struct StoredJSON {
         "StreamsGroupMetadataValue": ["validatedTopologyEpoch", "lastAssignmentConfigs"],
         "StreamsGroupTargetAssignmentMetadataValue": ["assignmentTimestamp"],
         "StreamsGroupCurrentMemberAssignmentValue": ["assignmentEpochs"],
-        "ShareSnapshotValue": ["deliveryCompleteCount"],
-        "ShareUpdateValue": ["deliveryCompleteCount"],
+        "ShareSnapshotValue": ["deliveryCompleteCount", "notBefore", "sequence", "dueSpans"],
+        "ShareUpdateValue": ["deliveryCompleteCount", "notBefore", "sequence", "dueSpans"],
         "TransactionLogValue": [
             "previousProducerId", "nextProducerId", "clientTransactionVersion", "nextProducerEpoch",
         ],
