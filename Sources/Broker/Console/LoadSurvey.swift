@@ -9,9 +9,19 @@ internal import Synchronization
 ///
 /// Responses arrive on any thread, and the last one sends the reply.
 final class LoadSurvey: Sendable {
-    private typealias Answer = (broker: BrokerID, response: DescribeClientLoadResponse?)
+    private struct Answer {
+        let broker: BrokerID
+        /// It has an error if the broker has not responded.
+        let response: DescribeClientLoadResponse
+    }
 
     private static let mostClients = 1000
+
+    private static var silence: DescribeClientLoadResponse {
+        var response = DescribeClientLoadResponse()
+        response.errorCode = ErrorCode.networkException.rawValue
+        return response
+    }
 
     private let call: ConsoleCall
     private let answers = Mutex<[Answer]>([])
@@ -33,7 +43,8 @@ final class LoadSurvey: Sendable {
             DescribeClientLoadRequest(), version: 0, of: broker, as: call.user, from: call.address
         ) { [self] response in
             let all = answers.withLock { answers -> [Answer] in
-                answers.append((broker, response))
+                answers.append(
+                    Answer(broker: broker, response: response ?? Self.silence))
                 return answers
             }
             guard all.count == count else { return }
@@ -43,12 +54,12 @@ final class LoadSurvey: Sendable {
 
     private func reply(_ answers: [Answer]) throws {
         let denial = ErrorCode.clusterAuthorizationFailed
-        if answers.contains(where: { $0.response?.errorCode == denial.rawValue }) {
+        if answers.contains(where: { $0.response.errorCode == denial.rawValue }) {
             throw HTTPRefusal(.forbidden, "\(denial.name): This needs Describe on the cluster.")
         }
-        let clients = BusyClient.ranked(answers.compactMap(\.response))
+        let clients = BusyClient.ranked(answers.map(\.response))
         let ordered = clients.filter { !$0.isNode } + clients.filter(\.isNode)
-        let silent = answers.filter { $0.response?.errorCode != 0 }.map {
+        let silent = answers.filter { $0.response.errorCode != 0 }.map {
             "broker \($0.broker) did not respond, or is not this version of Apus"
         }
         call.reply(

@@ -181,10 +181,11 @@ package final class StandbySeed {
         try send(CreateTopicsRequest(name, partitions: 1), version: 5, to: site) {
             [0, ErrorCode.topicAlreadyExists.rawValue].contains($0.topics.first?.errorCode)
         }
-        try scene.within(Self.healing, "\(site.name) has the audit event of \(name)") {
-            site.log(TopicName.audit, 0).committedValues.contains {
+        try scene.eventually(within: Self.healing) {
+            let isThere = site.log(TopicName.audit, 0).committedValues.contains {
                 $0.value.split(separator: "\"").contains(name[...])
             }
+            return isThere ? nil : "\(site.name) has the audit event of \(name)"
         }
     }
 
