@@ -15,7 +15,13 @@ from urllib.parse import quote
 import wire
 from cases.security import allow
 from clients import share
-from confluent_kafka import AcknowledgeType, Consumer, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AclOperation, AdminClient, ResourceType
 from definitions import API
 from harness import require
