@@ -65,10 +65,11 @@ enum Executable {
 
 extension Cluster {
     /// A client of a broker in this process, with time enough.
-    static func of(_ broker: TestBroker) throws -> Cluster {
+    static func of(_ broker: TestBroker, clientID: String? = nil) throws -> Cluster {
         var configuration = ClusterConfiguration(
             servers: try #require(BootstrapServers(broker.address)))
         configuration.timeoutMilliseconds = 600_000
+        if let clientID { configuration.clientID = clientID }
         return try Cluster(configuration, world: .posix(log: Silence()))
     }
 }

@@ -57,7 +57,7 @@ final class AuditReporter: Sendable {
         }
     }
 
-    /// nil if another try may succeed. Kafka has no audit topic, which is no error.
+    /// nil if another try may succeed. A Kafka broker has no audit topic, so there the events count as sent.
     private func send(_ lines: [Bytes], turn: Int) async -> ErrorCode? {
         do {
             let brokers = try await cluster.describe(topics: []).brokers

@@ -74,10 +74,10 @@ internal import Testing
     }
 
     /// Commits these offsets of `orders-0` on one connection, without a member.
-    private func commit(_ requests: [[Int64]]) async throws {
+    private func commit(_ requests: [[Int64]], as client: String = "reader") async throws {
         await desk("produce orders", input: "one\n")
         await desk("consume orders --group billing")
-        let cluster = try Cluster.of(desk.broker)
+        let cluster = try Cluster.of(desk.broker, clientID: client)
         let id = try await cluster.describe(topics: ["orders"]).topic("orders").id
         for offsets in requests {
             var request = OffsetCommitRequest()
@@ -101,6 +101,23 @@ internal import Testing
         let changes = try await desk.auditEvents().flatMap(\.changes)
         #expect(changes.map(\.to) == ["3", "0", "1"])
         #expect(changes.map(\.from) == ["1", "4", "2"])
+    }
+
+    @Test("each reset of an admin client leaves an event, also a forward one")
+    func adminResets() async throws {
+        try await commit([[3], [4]], as: "adminclient-1")
+        #expect(try await desk.auditEvents().flatMap(\.changes).map(\.to) == ["3", "4"])
+    }
+
+    @Test("the reset of a share group says where it was")
+    func shareReset() async throws {
+        await desk("produce orders", input: "one\ntwo\n")
+        for offset in [2, 1] {
+            await desk(
+                "group reset-offsets w --share --topic orders --to-offset \(offset) --execute")
+        }
+        let changes = try await desk.auditEvents().flatMap(\.changes)
+        #expect(changes.map(\.from) == [nil, "2"] && changes.map(\.to) == ["2", "1"])
     }
 
     @Test("a reader cannot fill the topic with commits")

@@ -4,15 +4,52 @@ internal import ApusMetadata
 internal import ApusPrimitives
 internal import ApusWireProtocol
 
-/// The offsets that a commit replaces, so that its audit event says how to undo it.
+/// The offsets that a reset replaces, so that its audit event says how to undo it.
 ///
-/// The coordinator takes its steps in order, so it reads them before it commits. Nothing waits for them.
+/// Coordinators take their steps in order, so they read them before they change them. Nothing waits for them.
 final class EarlierOffsets: Sendable {
     private static let partitionLimit = 5000
 
     private let found = Guarded<[TopicPartition: Int64]>([:])
 
-    init(of commit: OffsetCommitRequest, in image: MetadataImage, _ coordinators: Coordinators) {
+    /// nil unless the request sets offsets.
+    init?(of request: any RequestMessage, in image: MetadataImage, _ coordinators: Coordinators) {
+        switch request {
+        case let commit as OffsetCommitRequest: read(before: commit, in: image, coordinators)
+        case let reset as AlterShareGroupOffsetsRequest:
+            read(before: reset, in: image, coordinators)
+        default: return nil
+        }
+    }
+
+    private func read(
+        before reset: AlterShareGroupOffsetsRequest, in image: MetadataImage,
+        _ coordinators: Coordinators
+    ) {
+        guard image.topic(named: CoordinatorTopic.shareStates) != nil,
+            reset.topics.reduce(0, { $0 + $1.partitions.count }) <= Self.partitionLimit
+        else { return }
+        let ids = reset.topics.flatMap { topic in
+            topic.partitions.map {
+                TopicPartition(topic: topic.topicName, partition: PartitionIndex($0.partitionIndex))
+            }
+        }
+        for id in Set(ids).sorted() {
+            guard let topic = image.topic(named: id.topic), topic[id.partition] != nil else {
+                continue
+            }
+            let key = SharePartitionKey(
+                group: reset.groupId.exact, topic: topic.id, partition: id.partition)
+            coordinators.shareStates.summary(key) { [self] summary in
+                guard let start = try? summary.get().startOffset, start >= .zero else { return }
+                found.withLock { $0[id] = start.rawValue }
+            }
+        }
+    }
+
+    private func read(
+        before commit: OffsetCommitRequest, in image: MetadataImage, _ coordinators: Coordinators
+    ) {
         guard commit.topics.reduce(0, { $0 + $1.partitions.count }) <= Self.partitionLimit else {
             return
         }

@@ -12,13 +12,9 @@ struct WriteAuditEventsHandler: RequestHandler {
     /// Well above a batch of `AuditQueue`, and below the topic's limit.
     private static let byteLimit = 900 << 10
 
-    /// The bytes that a gateway's principal may report in a period, so that it cannot soon push other events out.
-    private static let (allowance, periodMilliseconds) = (4 << 20, Int64(3_600_000))
-    /// Further principals share one allowance.
-    private static let principalLimit = 100
-
     private final class Spending: Sendable {
-        let state = Guarded((bytes: [ExactString: Int](), end: MonotonicTime(nanoseconds: .min)))
+        /// By a gateway's principal.
+        let bytes = Guarded(AuditAllowance(4 << 20, clientLimit: 100))
     }
 
     private let topic: AuditAppend
@@ -28,15 +24,7 @@ struct WriteAuditEventsHandler: RequestHandler {
 
     private func spend(_ bytes: Int, of principal: String) -> Bool {
         let now = topic.world.clock.monotonic()
-        return spending.state.withLock { state in
-            if now >= state.end { state = ([:], now.adding(milliseconds: Self.periodMilliseconds)) }
-            let hasOwn =
-                state.bytes[principal.exact] != nil || state.bytes.count < Self.principalLimit
-            let key = (hasOwn ? principal : "").exact
-            guard state.bytes[key, default: 0] + bytes <= Self.allowance else { return false }
-            state.bytes[key, default: 0] += bytes
-            return true
-        }
+        return spending.bytes.withLock { $0.spend(bytes, of: principal, at: now) }
     }
 
     static func isMetered(_ request: WriteAuditEventsRequest, version _: Int16) -> Bool {

@@ -21,16 +21,13 @@ struct CommitWatch {
     private static let pauseMilliseconds: Int64 = 60_000
     /// Partitions that are remembered. A commit in a further one counts as a reset.
     private static let partitionLimit = 200_000
-    /// The changes that the events of one client may list in a period. An event counts as `eventCost` more.
-    private static let (allowance, eventCost, periodMilliseconds) = (20_000, 3, Int64(3_600_000))
-    /// Further clients share one allowance.
-    private static let clientLimit = 10_000
+    /// An event counts as so many more changes than it lists.
+    private static let eventCost = 3
 
     private var readers: [Reader: Progress] = [:]
     private var partitionCount = 0
     private var nextSweep = MonotonicTime(nanoseconds: .min)
-    private var spent: [ExactString: Int] = [:]
-    private var periodEnd = MonotonicTime(nanoseconds: .min)
+    private var changes = AuditAllowance(20_000, clientLimit: 10_000)
 
     /// Remembers the offsets if it is.
     mutating func isProgress(
@@ -54,9 +51,11 @@ struct CommitWatch {
         return true
     }
 
-    /// For a commit that was no progress. One that has failed must not hide the next try.
+    /// For a commit that was no progress.
+    ///
+    /// - Parameter mayGoOn: false if it has failed, or is an admin client's. It then hides no later one.
     mutating func note(
-        _ commit: OffsetCommitRequest, hasSucceeded: Bool, on connection: UInt64,
+        _ commit: OffsetCommitRequest, mayGoOn: Bool, on connection: UInt64,
         at now: MonotonicTime
     ) {
         if now >= nextSweep {
@@ -69,7 +68,7 @@ struct CommitWatch {
         let reader = Reader(connection: connection, group: commit.groupId.exact)
         var progress = readers.removeValue(forKey: reader) ?? Progress(time: now)
         partitionCount -= progress.offsets.count
-        guard hasSucceeded, commit.groupId.utf8.count <= 512 else { return }
+        guard mayGoOn, commit.groupId.utf8.count <= 512 else { return }
         for topic in commit.topics {
             let base = Self.hash(of: topic)
             for part in topic.partitions
@@ -86,17 +85,8 @@ struct CommitWatch {
     mutating func spend(on commit: OffsetCommitRequest, of client: String, at now: MonotonicTime)
         -> Bool
     {
-        if now >= periodEnd {
-            (spent, periodEnd) = ([:], now.adding(milliseconds: Self.periodMilliseconds))
-        }
-        let key =
-            spent[client.exact] != nil || spent.count < Self.clientLimit ? client.exact : "".exact
-        let total = commit.topics.reduce(spent[key, default: 0] + Self.eventCost) {
-            $0 + $1.partitions.count
-        }
-        guard total <= Self.allowance else { return false }
-        spent[key] = total
-        return true
+        let count = commit.topics.reduce(Self.eventCost) { $0 + $1.partitions.count }
+        return changes.spend(count, of: client, at: now)
     }
 
     private static func hash(of topic: OffsetCommitRequest.OffsetCommitRequestTopic) -> Int {

@@ -14,9 +14,11 @@ package final class RequestAudit: Sendable {
     /// Where a broker finds what a request replaces.
     struct BrokerState: Sendable {
         let view: CurrentView
-        /// Call it before the commit is handled. Its result gives a change its `from`.
+        /// Call it before the request is handled. Its result gives a change of an offset its `from`.
         let earlierOffsets:
-            @Sendable (OffsetCommitRequest, MetadataImage) -> @Sendable (AuditChange) -> AuditChange
+            @Sendable (any RequestMessage, MetadataImage) -> (
+                @Sendable (AuditChange) -> AuditChange
+            )?
     }
 
     private struct Activity: Hashable {
@@ -90,7 +92,7 @@ package final class RequestAudit: Sendable {
     ) -> (@Sendable (Request.Response) -> Void)? {
         guard request.isChange else { return nil }
         let before = image()
-        let withEarlierOffset = request.commit.flatMap { broker?.earlierOffsets($0, before) }
+        let withEarlierOffset = broker?.earlierOffsets(request, before)
         return { [self] response in
             if let connection, let name = request.activity(response), name.utf8.count <= 512,
                 !begins(Activity(connection: connection, api: head.apiKey, name: name.exact))
@@ -121,9 +123,12 @@ package final class RequestAudit: Sendable {
     {
         let now = clock.monotonic()
         let client = "\(event.client.address ?? "") \(event.client.principal ?? "")"
+        // Java's admin client, and the consoles that are built on it, keep one connection for all resets.
+        let isAdmin = event.client.id?.split(separator: "-").contains { $0.hasPrefix("admin") }
+        let mayGoOn = event.outcome == .success && isAdmin != true
         return commits.withLock {
             if let connection {
-                $0.note(commit, hasSucceeded: event.outcome == .success, on: connection, at: now)
+                $0.note(commit, mayGoOn: mayGoOn, on: connection, at: now)
             }
             return event.outcome == .failure || $0.spend(on: commit, of: client, at: now)
         }

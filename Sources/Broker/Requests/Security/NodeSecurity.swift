@@ -165,8 +165,10 @@ package final class NodeSecurity: Sendable {
         _ image: @escaping @Sendable () -> MetadataImage
     ) -> RequestAudit? {
         let state = broker.map { view, coordinators in
-            RequestAudit.BrokerState(view: view) { commit, image in
-                let offsets = EarlierOffsets(of: commit, in: image, coordinators)
+            RequestAudit.BrokerState(view: view) { request, image in
+                guard let offsets = EarlierOffsets(of: request, in: image, coordinators) else {
+                    return nil
+                }
                 return { offsets.completing($0) }
             }
         }

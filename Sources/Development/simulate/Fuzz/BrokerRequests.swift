@@ -119,8 +119,14 @@ struct BrokerRequests {
         return [
             some, every, directories, producers, partitions, DescribeClusterRequest(),
             ApiVersionsRequest(), DescribeClientLoadRequest(),
+            WriteAuditEventsRequest([Bytes(Self.auditEvent)], gatewayTopic: "_schemas"),
         ]
     }
+
+    private static let auditEvent = """
+        {"time":"2024-05-01T10:30:04.530Z","node":null,"sequence":1,"principal":"User:a","address":"::1",\
+        "request":"Connect","outcome":"success","count":1,"changes":[{"action":"delete","type":"connector","name":"c"}]}
+        """
 
     // MARK: Changes
 
