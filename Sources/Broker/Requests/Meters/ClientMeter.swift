@@ -77,16 +77,16 @@ final class ClientMeter {
         self.periodEnd = periodEnd
     }
 
-    /// Returns false, and counts nothing, if the meter is retired.
-    @inline(__always) func countRequest(bytes: Int) -> Bool {
+    /// Returns the meter's id; `RequestHead.noMeter` if it is retired, and counts nothing.
+    @inline(__always) func countRequest(bytes: Int) -> Int {
         let now = loop.now.nanoseconds
         if now >= periodEnd {
-            if periodEnd == Self.retired { return false }
+            if periodEnd == Self.retired { return RequestHead.noMeter }
             endPeriods(before: now)
         }
         current.requests &+= 1
         current.bytesIn &+= Int64(bytes)
-        return true
+        return id
     }
 
     /// For the request that was just counted.

@@ -88,8 +88,12 @@ struct ConnectionMemo {
     }
 
     /// Reads the rest of a request's header, and forgets what held for another principal or client id.
+    /// The request is counted for its client.
+    ///
+    /// - Parameter countNew: counts it if `client` cannot, and returns the id of the meter.
     @inline(__always) mutating func readHead(
-        _ key: APIKey, _ version: Int16, from reader: inout ByteReader, of sender: Principal
+        _ key: APIKey, _ version: Int16, from reader: inout ByteReader, of sender: Principal,
+        countNew: (String?, inout Self) -> Int = { _, _ in RequestHead.noMeter }
     ) throws(DecodeError) -> RequestHead {
         if sender != principal { (principal, basis, quotas, client) = (sender, nil, nil, nil) }
         let (start, layout) = (reader.position, key.requestHeaderVersion(version))
@@ -99,12 +103,18 @@ struct ConnectionMemo {
         guard layout >= 1, !field.isEmpty, end <= reader.bytes.count,
             layout == 1 || reader.bytes[field.upperBound] == 0,
             reader.bytes.slice(field) == clientIDField
-        else { return try readNewHead(key, version, from: &reader) }
+        else {
+            var head = try readNewHead(key, version, from: &reader)
+            head.meterID = countNew(head.clientID, &self)
+            return head
+        }
         try reader.skip(end - start)
+        var meterID = client?.countRequest(bytes: reader.bytes.count) ?? RequestHead.noMeter
+        if meterID == RequestHead.noMeter { meterID = countNew(clientID, &self) }
         return RequestHead(
             apiKey: key, version: version,
             correlationID: reader.bytes.load(at: start, as: Int32.self), clientID: clientID,
-            principal: sender)
+            principal: sender, meterID: meterID)
     }
 
     @inline(never) private mutating func readNewHead(

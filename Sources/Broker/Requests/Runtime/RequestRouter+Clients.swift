@@ -6,26 +6,20 @@ internal import ApusWireProtocol
 // Counts what each client does, in the `ClientLedger` of the router's loop.
 
 extension RequestRouter {
-    /// Counts a request, and returns the id of its client's meter.
-    @inline(__always) func count(
-        _ head: RequestHead, bytes: Int, on connection: any Connection, _ memo: inout ConnectionMemo
-    ) -> Int {
-        if let meter = memo.client, meter.countRequest(bytes: bytes) { return meter.id }
-        return countOfNewClient(head, bytes: bytes, on: connection, &memo)
-    }
-
-    @inline(never) private func countOfNewClient(
-        _ head: RequestHead, bytes: Int, on connection: any Connection, _ memo: inout ConnectionMemo
+    /// Counts a request for which the connection has no meter, and returns the id of its client's.
+    @inline(never) func countOfNewClient(
+        _ clientID: String?, of principal: Principal, bytes: Int, on connection: any Connection,
+        _ memo: inout ConnectionMemo
     ) -> Int {
         guard let ledger = rules.clients, memo.knowsPrincipal, ledger.loop.isCurrent else {
             return RequestHead.noMeter
         }
         let address = connection.peerAddress
         let name = ClientName(
-            principal: ClientName.shortened(head.principal.description).exact,
-            clientID: ClientName.shortened(head.clientID ?? "").exact, address: address,
-            isNode: Self.isOfThisCluster(clientID: head.clientID)
-                && rules.access?.isNode(head.principal, at: address) != false)
+            principal: ClientName.shortened(principal.description).exact,
+            clientID: ClientName.shortened(clientID ?? "").exact, address: address,
+            isNode: Self.isOfThisCluster(clientID: clientID)
+                && rules.access?.isNode(principal, at: address) != false)
         let meter = ledger.value.meter(of: name, on: connection.id)
         _ = meter.countRequest(bytes: bytes)
         if memo.isKept, !memo.hasCountedConnection {
@@ -49,10 +43,10 @@ extension RequestRouter {
 
 extension AnswerRules {
     /// From any thread.
-    fileprivate func count(_ counts: ClientCounts, error: Int16 = 0, for meterID: Int) {
+    fileprivate func count(_ counts: ClientCounts, for meterID: Int) {
         guard let ledger = clients else { return }
-        if ledger.loop.isCurrent { return ledger.hotValue.add(counts, error: error, to: meterID) }
-        ledger.execute { $0.add(counts, error: error, to: meterID) }
+        if ledger.loop.isCurrent { return ledger.hotValue.add(counts, to: meterID) }
+        ledger.execute { $0.add(counts, to: meterID) }
     }
 }
 
@@ -82,6 +76,7 @@ extension Call {
 
     /// On the connection's loop.
     func countResponse(_ payloads: [Payload], _ errors: AnswerErrors?) {
+        guard let ledger = rules.clients else { return }
         // That one is a step of every join.
         let error = errors?.codes.first { $0 != ErrorCode.memberIdRequired.rawValue }
         var counts = ClientCounts(
@@ -89,7 +84,7 @@ extension Call {
         if head.apiKey != .produce {
             for payload in payloads { counts.bytesOut += Int64(payload.count) }
         }
-        rules.count(counts, error: error ?? 0, for: head.meterID)
+        ledger.hotValue.add(counts, error: error ?? 0, to: head.meterID)
     }
 
     /// From any thread.

@@ -226,8 +226,9 @@ package final class RequestRouter: ConnectionHandler, Sendable {
                     "a request of \(key) version \(version), but the supported versions are \(served)"
                 )
             }
-            var head = try memo.readHead(key, version, from: &reader, of: principal)
-            head.meterID = count(head, bytes: frame.count, on: connection, &memo)
+            let head = try memo.readHead(key, version, from: &reader, of: principal) {
+                countOfNewClient($0, of: principal, bytes: frame.count, on: connection, &$1)
+            }
             if rules.hasBackground { reader.elementsLeft = route.elementsOnLoop }
             let (body, meter) = (reader, meter(key, version, connection))
             func handle() throws(DecodeError) {
