@@ -6,7 +6,8 @@ internal import Synchronization
 /// is a consumer group's one member that fetches the same batches one at a time, and commits after each.
 ///
 /// The last rows have batches of one record, of which every tenth is released once. Their limit is the same work
-/// without retries.
+/// without retries. In the rows after those, the leader has to decompress each batch to look for due times, as in a
+/// backlog from before a restart. Their limit is the same work without that.
 struct ShareScenario: Scenario {
     let name = "groups-share"
     let summary =
@@ -14,6 +15,7 @@ struct ShareScenario: Scenario {
 
     private static let topic = "queue"
     private static let singlesTopic = "singles"
+    private static let compressedTopic = "compressed"
     private static let batchRecords = 100
     private static let valueBytes = 100
     /// The window has room for a batch for each of 100 workers.
@@ -87,7 +89,8 @@ struct ShareScenario: Scenario {
             {
                 try best { (round) throws(BenchmarkFailed) in
                     let workers = try ShareWorker.join(
-                        count, group: "share-\(topic)-\(count)-\(retries)-\(round)", topic: topic,
+                        count, group: "share-\(topic)-\(records)-\(count)-\(retries)-\(round)",
+                        topic: topic,
                         by: member.client)
                     return { () throws(BenchmarkFailed) in
                         try Self.accept(records, by: workers, retries: retries, port: broker.port)
@@ -115,6 +118,23 @@ struct ShareScenario: Scenario {
                         limit: Double(singles) / plain.seconds,
                         budget: .ratioAtLeast(0.5)))
             }
+            let topic = Self.compressedTopic
+            try member.client.createTopic(topic, partitions: 1)
+            _ = try Self.load(
+                batches, of: Self.batchRecords, into: topic, compression: .zstd, by: member.client)
+            let known = try [1, 10].map { (count) throws(BenchmarkFailed) in
+                (count, try worked(records, of: topic, by: count))
+            }
+            let due = RecordHeader(QueueHeaders.due, Bytes("0"))
+            _ = try Self.load(1, of: 1, into: topic, headers: [due], by: member.client)
+            for (count, limit) in known {
+                let read = try worked(records + 1, of: topic, by: count)
+                all.append(
+                    Figure(
+                        what: "\(named(count)), zstd batches of 100, read for due times",
+                        unit: "records/s", ours: Double(records) / read.seconds,
+                        limit: Double(records) / limit.seconds))
+            }
             try broker.stop()
             return all
         }
@@ -122,11 +142,16 @@ struct ShareScenario: Scenario {
 
     /// Returns the size of a batch.
     private static func load(
-        _ batches: Int, of records: Int, into topic: String, by client: KafkaClient
+        _ batches: Int, of records: Int, into topic: String, compression: Compression = .none,
+        headers: [RecordHeader] = [], by client: KafkaClient
     ) throws(BenchmarkFailed) -> Int {
-        var builder = RecordBatchBuilder()
-        let (now, value) = (PosixClock().wall(), Bytes([UInt8](repeating: 1, count: valueBytes)))
-        for _ in 0..<records { builder.append(timestamp: now, key: nil, value: value) }
+        var builder = RecordBatchBuilder(compression: compression)
+        let now = PosixClock().wall()
+        for _ in 0..<records {
+            // Random digits, which compress to about half.
+            let value = Bytes((0..<valueBytes).map { _ in UInt8.random(in: 48...57) })
+            builder.append(timestamp: now, key: nil, value: value, headers: headers)
+        }
         guard let batch = try? builder.build() else {
             throw BenchmarkFailed("a batch cannot be built")
         }

@@ -127,7 +127,9 @@ extension Partition {
             batches, acks: acks, now: now, mustFlush: mustFlush(terms), &state, &wakeups)
         if hasRefused { noteAccepted(batches, &state) }
         // A repeated batch may belong to the previous transaction.
-        if !result.duplicate { state.verifications.note(terms.transaction) }
+        if result.duplicate { return result }
+        state.verifications.note(terms.transaction)
+        if terms.vouchesForRecords { state.ordinary.add(result, in: state.machine.generation) }
         return result
     }
 

@@ -18,6 +18,8 @@ package struct AppendTerms: Sendable {
     /// The batches come from several requests. They are refused while single batches have to be held against
     /// earlier refusals (`RefusedBatches`).
     package var isJoined = false
+    /// The caller has read the records, and none has any of the `QueueHeaders`.
+    package var lacksQueueHeaders = false
 
     package init(generation: ReplicaGeneration? = nil, transaction: Transaction = .plain) {
         self.generation = generation

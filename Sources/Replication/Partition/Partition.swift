@@ -21,6 +21,7 @@ package final class Partition: Sendable {
         var followers = Waiters()
         var lastAppend = Timestamp.none
         var uncommitted: UncommittedBatches?
+        var ordinary = OrdinaryRecords()
         var commits = OffsetWaits<CommitWait>()
         /// They wait for this replica's disk.
         var flushes = OffsetWaits<CommitWait>()

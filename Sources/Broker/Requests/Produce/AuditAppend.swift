@@ -34,7 +34,7 @@ struct AuditAppend: Sendable {
                 throw Refusal(.invalidRecord, "not a batch of audit events")
             }
             let result = try partition.append(
-                checked, acks: -1, now: validation.now, on: AppendTerms())
+                checked.bytes, acks: -1, now: validation.now, on: AppendTerms())
             ParkedProduce.Wait(place: (0, 0), partition: partition, kind: .acknowledgement(result))
                 .whenOver(done)
         } catch {

@@ -42,6 +42,7 @@ final class JoinedProduces: DeferredWork {
     private let conclude: Conclude
     private var members: [Member] = []
     private var byteCount = 0
+    private var lacksQueueHeaders = true
 
     /// Whether a request is of the kind that can be joined with others.
     @inline(__always) static func suits(
@@ -91,41 +92,48 @@ final class JoinedProduces: DeferredWork {
         guard current === cluster, index == partition.id.partition.rawValue, request.acks == acks,
             request.version == validation.version, topic.id == topicID,
             request.name(of: topic) == topicName,
-            let batch = try? validation.check(records, &budget)
+            let checked = try? validation.check(records, &budget)
         else { return false }
         if members.count == 2 { members.reserveCapacity(Self.mostRequests) }
-        members.append(Member(request: request, call: call, batch: batch))
-        byteCount += batch.count
+        members.append(Member(request: request, call: call, batch: checked.bytes))
+        byteCount += checked.bytes.count
+        if !checked.lacksQueueHeaders { lacksQueueHeaders = false }
         return true
     }
 
     func finish(_ memo: inout ConnectionMemo) {
         let members = exchange(&members, with: [])
-        let joined = members.count > 1 ? appendTogether(members, &memo) : nil
+        var terms = AppendTerms()
+        terms.lacksQueueHeaders = lacksQueueHeaders
+        let joined = members.count > 1 ? appendTogether(members, on: terms, &memo) : nil
         var offset = joined?.firstOffset ?? .none
-        for member in members {
+        // By index, because a member is costly to copy.
+        for index in members.indices {
+            let batch = members[index].batch
             var append = ProduceAppend(
-                member.request, correlationID: member.call.head.correlationID, cluster: cluster,
-                &memo)
-            append.run(only: member.batch, to: partition, now: validation.now) {
+                members[index].request, correlationID: members[index].call.head.correlationID,
+                cluster: cluster, &memo)
+            append.run(only: batch, to: partition, now: validation.now) {
                 () throws(Refusal) in
                 guard let joined else {
-                    let result = try partition.append(member.batch, acks: acks, now: validation.now)
+                    let result = try partition.append(
+                        batch, acks: acks, now: validation.now, on: terms)
                     return (result, result.firstOffset)
                 }
-                defer { offset = offset.advanced(by: RecordBatch.offsetCount(of: member.batch)) }
+                defer { offset = offset.advanced(by: RecordBatch.offsetCount(of: batch)) }
                 return (joined, offset)
             }
-            conclude(append, member.call)
+            conclude(append, members[index].call)
         }
     }
 
     /// nil if nothing was appended: a batch is refused or is a duplicate, or the write has failed.
-    private func appendTogether(_ members: [Member], _ memo: inout ConnectionMemo) -> AppendResult?
-    {
+    private func appendTogether(
+        _ members: [Member], on terms: AppendTerms, _ memo: inout ConnectionMemo
+    ) -> AppendResult? {
         var writer = ByteWriter(capacity: byteCount)
         for index in members.indices { writer.write(raw: members[index].batch) }
-        var terms = AppendTerms()
+        var terms = terms
         terms.isJoined = true
         let result = try? partition.append(
             writer.finish(), acks: acks, now: validation.now, on: terms)

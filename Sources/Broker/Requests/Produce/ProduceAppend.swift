@@ -107,8 +107,10 @@ extension ProduceAppend {
         _ budget: inout ValidationBudget
     ) throws(Refusal) -> Bool {
         if records.isEmpty { throw Refusal(.invalidRecord, "no records for \(partition.id)") }
-        guard let batch = try validation.check(records, &budget) else { return false }
+        guard let checked = try validation.check(records, &budget) else { return false }
+        let batch = checked.bytes
         var terms = AppendTerms()
+        terms.lacksQueueHeaders = checked.lacksQueueHeaders
         if let proofs, let header = RecordBatchHeader(transactional: batch) {
             terms.transaction = .within(try proofs.write(header, at: next))
         }

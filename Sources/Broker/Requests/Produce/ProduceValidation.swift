@@ -17,6 +17,12 @@ internal import ApusWireProtocol
 /// With `validate.records=false` records are read only where something else asks for it: a
 /// compacted topic, or another codec. The header's times then count for the topic's limits.
 struct ProduceValidation {
+    struct Checked {
+        let bytes: Bytes
+        /// False if the records were not read.
+        let lacksQueueHeaders: Bool
+    }
+
     let topic: ValidationSettings
     let version: Int16
     var now: Timestamp
@@ -35,15 +41,15 @@ struct ProduceValidation {
     /// - Parameter budget: for all batches of the request.
     func check(
         _ records: Bytes, _ budget: inout ValidationBudget
-    ) throws(Refusal) -> Bytes? {
+    ) throws(Refusal) -> Checked? {
         guard budget.take(records.count) else { return nil }
         var batch = try open(records)
         try checkKind(of: batch, in: records)
-        var latest = batch.header.maxTimestamp
+        var (latest, lacksQueueHeaders) = (batch.header.maxTimestamp, false)
         if topic.validatesRecords || topic.compacts || storedCodec(of: batch) != nil {
             do throws(BatchError) {
                 guard let found = try checkRecords(of: &batch, &budget) else { return nil }
-                latest = found
+                (latest, lacksQueueHeaders) = (found.maxTimestamp, !found.hasQueueHeaders)
             } catch .compression(.exceedsLimit) where budget.isOfLoop {
                 return nil
             } catch {
@@ -57,7 +63,7 @@ struct ProduceValidation {
         case .createTime: batch.stamp(.createTime, maxTimestamp: latest)
         case .logAppendTime: batch.stamp(logAppendTime: now)
         }
-        return batch.bytes
+        return Checked(bytes: batch.bytes, lacksQueueHeaders: lacksQueueHeaders)
     }
 
     private func open(_ records: Bytes) throws(Refusal) -> RecordBatch {
@@ -105,21 +111,21 @@ struct ProduceValidation {
     // MARK: Records
 
     /// Reads the records, and makes a new batch of them where their offsets or their codec are not
-    /// what they must be. Returns the greatest timestamp; nil where a new batch is too much work.
+    /// what they must be. Returns nil where a new batch is too much work.
     private func checkRecords(
         of batch: inout RecordBatch, _ budget: inout ValidationBudget
-    ) throws(BatchError) -> Timestamp? {
+    ) throws(BatchError) -> RecordSummary? {
         var content = try budget.content(
             of: batch, limit: topic.maxMessageBytes * ValidationSettings.expansionLimit)
         let summary = try batch.checkRecords(in: content, rules)
         let codec = storedCodec(of: batch)
-        if summary.isNumbered, codec == nil { return summary.maxTimestamp }
+        if summary.isNumbered, codec == nil { return summary }
         guard budget.take(rewriting: content.count, level: codec?.level) else { return nil }
         if !summary.isNumbered { content = try batch.renumbered(content) }
         batch = try batch.replacing(
             content, compression: codec?.compression ?? batch.header.compression,
             level: codec?.level)
-        return summary.maxTimestamp
+        return summary
     }
 
     /// The codec and level that the batch is to be stored with; nil where it has that codec.
@@ -134,12 +140,9 @@ struct ProduceValidation {
         var rules = RecordRules()
         rules.requiresKeys = topic.compacts
         rules.now = now
-        // The last tenth of the retention is left for working on the record.
-        rules.longestWait = min(
-            topic.lifetime < 0 ? .max : topic.lifetime - topic.lifetime / 10,
-            QueueHeaders.longestWait)
+        rules.lifetime = topic.lifetime
         if topic.timestampType == .createTime {
-            rules.waitsFromTimestamp = topic.agesFromTimestamp && topic.lifetime >= 0
+            rules.waitsFromTimestamp = topic.agesFromTimestamp
             rules.earliest = now.advanced(by: -topic.timestampBeforeMaxMilliseconds)
             rules.latest = now.advanced(by: topic.timestampAfterMaxMilliseconds)
         }

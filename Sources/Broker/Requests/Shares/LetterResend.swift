@@ -40,9 +40,6 @@ struct LetterResend: Sendable {
     private var readEnd: Offset
     private var response = ResendShareRecordsResponse()
 
-    /// The value of `QueueHeaders.onlyFor`. A topic's name has no colon.
-    static func address(of group: String, in topic: String) -> String { "\(topic):\(group)" }
-
     /// From any thread. `done` is called once, on any thread.
     static func run(
         _ request: ResendShareRecordsRequest, from partition: Partition, _ context: ShareContext,
@@ -252,7 +249,7 @@ struct LetterResend: Sendable {
 
         var builder = RecordBatchBuilder(compression: first.codec)
         let now = context.view.clocks.time(by: context.world.clock).stamp
-        let address = Bytes(Self.address(of: group, in: first.target.topic))
+        let address = Bytes(QueueHeaders.address(of: group, in: first.target.topic))
         var count = 0
         for letter in letters.prefix(first.goesAlone ? 1 : .max) {
             guard let record = letter.record, letter.target == first.target, letter.problem == nil,

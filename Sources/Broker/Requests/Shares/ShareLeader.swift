@@ -93,9 +93,7 @@ package final class ShareLeader: Sendable {
             key, to: try LedPartition(key, in: cluster), in: cluster, on: loop)
         defer { driver.detach() }
         try driver.step { (machine, now) throws(Refusal) in
-            if machine.holdsRecords, let start = try? driver.logStart() {
-                machine.logStarts(at: start)
-            }
+            driver.endDeletedRecords(of: &machine)
             try machine.submit(order, at: now)
         }
     }

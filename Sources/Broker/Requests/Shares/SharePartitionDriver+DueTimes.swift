@@ -28,9 +28,12 @@ extension SharePartitionDriver {
 
     /// The due records of the batches that have `fresh` offsets. It removes the batches that have to wait.
     func dueRecords(
-        in batches: inout SliceBatches, of region: FileRegion, among fresh: [Range<Int64>]
+        in batches: inout SliceBatches, of region: FileRegion, among fresh: () -> [Range<Int64>]
     ) throws(Refusal) -> [DueRecord] {
-        var fresh = fresh[...]
+        guard let low = batches.extents.first?.first, let high = batches.extents.last?.last,
+            !partition.lacksQueueHeaders(from: low, through: high, in: epoch)
+        else { return [] }
+        var fresh = fresh()[...]
         let (extents, starts) = (batches.extents, batches.starts)
         let needed = extents.indices.filter { index in
             while let range = fresh.first, range.upperBound <= extents[index].first.rawValue {
@@ -89,7 +92,6 @@ extension SharePartitionDriver {
         _ bytes: Bytes, contentLimit: Int, into due: inout [DueRecord]
     ) throws(Refusal) -> Int {
         var (batches, count) = (RecordBatches(bytes), 0)
-        let address = LetterResend.address(of: key.group.text, in: partition.id.topic)
         var decompressor = Decompressor(limit: contentLimit, pool: context.decompression)
         while true {
             let batch: RecordBatch?
@@ -98,11 +100,10 @@ extension SharePartitionDriver {
             do throws(BatchError) {
                 let content = try batch.content(by: &decompressor, limit: contentLimit)
                 var found: [DueRecord] = []
-                try batch.forEachDueTime(in: content, for: address) {
+                try batch.forEachDueTime(in: content, for: key.group.text, of: partition.id.topic) {
                     found.append(DueRecord(offset: $0.rawValue, time: $1))
                 }
-                let skipsAny = found.contains { $0.time == nil }
-                due += skipsAny ? try withoutForeignAddresses(found, in: batch) : found
+                due += found
             } catch .compression(.exceedsLimit) {
                 return count
             } catch {
@@ -110,30 +111,6 @@ extension SharePartitionDriver {
             }
             count += 1
         }
-    }
-
-    /// A worker may pass a record on to another topic with all its headers. No group must skip it there.
-    private func withoutForeignAddresses(_ found: [DueRecord], in batch: RecordBatch)
-        throws(BatchError) -> [DueRecord]
-    {
-        let prefix = LetterResend.address(of: "", in: partition.id.topic).utf8
-        let (addressName, dueName) = (Bytes(QueueHeaders.onlyFor), Bytes(QueueHeaders.due))
-        var cursor = try batch.records(decompressionLimit: contentLimit)
-        var (rest, kept) = (found[...], [DueRecord]())
-        while let next = rest.first, let record = try cursor.next() {
-            guard record.offset.rawValue == next.offset else { continue }
-            rest.removeFirst()
-            func value(_ name: Bytes) -> String? {
-                record.headers.last { $0.key == name }?.value?.text
-            }
-            if next.time != nil || value(addressName)?.utf8.starts(with: prefix) == true {
-                kept.append(next)
-            } else if let time = value(dueName).flatMap({ Int64($0) }), (0..<1 << 60).contains(time)
-            {
-                kept.append(DueRecord(offset: next.offset, time: Timestamp(time)))
-            }
-        }
-        return kept
     }
 
     // MARK: Scans

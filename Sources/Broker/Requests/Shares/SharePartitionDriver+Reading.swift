@@ -46,7 +46,7 @@ extension SharePartitionDriver {
         defer { if hasMore { waiters.wakeNext() } }
         let acquired = try step { (machine, now) throws(Refusal) -> (ShareLoan, [FileRegion])? in
             try machine.prepareFetch(at: now)
-            if machine.holdsRecords, let start = try? logStart() { machine.logStarts(at: start) }
+            endDeletedRecords(of: &machine)
             for attempt in 0..<Self.readLimit {
                 guard let read = try read(&machine, maxBytes: maxBytes),
                     let region = read.slice.region, region.count <= max(maxBytes, longestBatch)
@@ -55,7 +55,7 @@ extension SharePartitionDriver {
                     of: read,
                     recordCount: max(demand.maximumRecords, attempt > 0 ? Self.recordsToPass : 0),
                     among: machine.availableOffsets)
-                let due = try dueRecords(in: &batches, of: region, among: machine.freshOffsets)
+                let due = try dueRecords(in: &batches, of: region) { machine.freshOffsets }
                 let loan = machine.acquire(from: batches.extents, dueRecords: due, demand, at: now)
                 if !loan.ranges.isEmpty {
                     let pieces = loan.batches.map { positions in
@@ -119,6 +119,11 @@ extension SharePartitionDriver {
             }
         }
         return nil
+    }
+
+    /// No fetch comes to records that wait or are kept, so none would find that they are deleted.
+    func endDeletedRecords(of machine: inout SharePartition) {
+        if machine.holdsRecords, let start = try? logStart() { machine.logStarts(at: start) }
     }
 
     func logStart() throws(Refusal) -> Offset? {

@@ -226,7 +226,10 @@ final class SharePartitionDriver: PartitionWaiter, Sendable {
                 if case .success = result {
                     context.totals.withLock { $0.add(DroppedRecords(), of: key.group) }
                 }
-                advance { $0.didRead(result, at: $1) }
+                advance { machine, now in
+                    machine.didRead(result, at: now)
+                    endDeletedRecords(of: &machine)
+                }
             }
         case .chooseStart(let reset): chooseStart(reset)
         case .write(let change):

@@ -7,9 +7,9 @@ package struct RecordRules: Sendable {
     package var latest = Timestamp(.max)
     /// Whether each record must have a key, as in a compacted topic.
     package var requiresKeys = false
-    /// A due time may be at most `longestWait` milliseconds after `now`.
+    /// A due time counts from `now`, and must lie within the milliseconds that records stay; -1 for ever.
     package var now = Timestamp(0)
-    package var longestWait = Int64.max
+    package var lifetime: Int64 = -1
     /// The wait counts from the record's timestamp if that is earlier, because retention does.
     package var waitsFromTimestamp = false
 
@@ -34,8 +34,14 @@ package struct RecordRules: Sendable {
     fileprivate func objection(to terms: QueueTerms, at timestamp: Timestamp)
         -> RefusedRecord.Reason?
     {
-        guard let due = terms.due else { return .unreadableDueTime }
-        let start = waitsFromTimestamp && timestamp > .none ? min(now, timestamp) : now
+        guard let due = terms.due, !QueueHeaders.mistakenTimes.contains(due.rawValue) else {
+            return .unreadableDueTime
+        }
+        let start =
+            waitsFromTimestamp && lifetime >= 0 && timestamp > .none ? min(now, timestamp) : now
+        // The last tenth of the retention is left for working on the record.
+        let longestWait = min(
+            lifetime < 0 ? .max : lifetime - lifetime / 10, QueueHeaders.longestWait)
         let (sum, overflow) = start.rawValue.addingReportingOverflow(longestWait)
         let latest = max(Timestamp(overflow ? .max : sum), now)
         return due <= latest ? nil : .dueTime(due, latest: latest)
@@ -48,6 +54,8 @@ package struct RecordSummary: Sendable, Equatable {
     package var maxTimestamp = Timestamp.none
     /// Whether their offsets count up by one from the batch's first.
     package var isNumbered = true
+    /// Whether any has a due time, or is only for one share group.
+    package var hasQueueHeaders = false
 }
 
 extension RecordBatch {
@@ -73,8 +81,11 @@ extension RecordBatch {
                 if record.offsetDelta != index { summary.isNumbered = false }
                 var objection = rules.objection(to: record, at: timestamp)
                 if record.mayHaveQueueHeaders, objection == nil {
-                    objection = rules.objection(
-                        to: unsafe QueueTerms(of: record, in: memory), at: timestamp)
+                    let terms = unsafe QueueTerms(of: record, in: memory)
+                    if terms.due != Timestamp.none || terms.onlyFor != nil {
+                        summary.hasQueueHeaders = true
+                    }
+                    objection = rules.objection(to: terms, at: timestamp)
                 }
                 guard let reason = objection else { continue }
                 // A small batch may unpack to millions of them.

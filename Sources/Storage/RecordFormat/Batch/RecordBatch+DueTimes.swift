@@ -6,9 +6,11 @@ extension RecordBatch {
     ///
     /// - Parameters:
     ///   - content: the batch's own.
+    ///   - topic: the batch's. A worker may pass a record on with all its headers, so an address in another one counts as none.
     ///   - visit: gets nil for a record that is not for `group`.
     package func forEachDueTime(
-        in content: Bytes, for group: String, _ visit: (Offset, Timestamp?) -> Void
+        in content: Bytes, for group: String, of topic: String,
+        _ visit: (Offset, Timestamp?) -> Void
     ) throws(BatchError) {
         // The reader checks each field against the memory, which does not outlive the closure.
         try unsafe content.withUnsafeBytes { memory throws(BatchError) in
@@ -22,7 +24,11 @@ extension RecordBatch {
                 lastDelta = record.offsetDelta
                 let offset = header.baseOffset.advanced(by: Int64(lastDelta))
                 let terms = unsafe QueueTerms(of: record, in: memory)
-                if let name = terms.onlyFor, unsafe !memory[name].elementsEqual(group.utf8) {
+                if let name = terms.onlyFor,
+                    unsafe memory[name].starts(with: QueueHeaders.address(of: "", in: topic).utf8),
+                    unsafe !memory[name].elementsEqual(
+                        QueueHeaders.address(of: group, in: topic).utf8)
+                {
                     visit(offset, nil)
                 } else if let due = terms.due, due != .none {
                     visit(offset, due)

@@ -26,9 +26,10 @@ package struct RefusedRecord: Sendable, Equatable, CustomStringConvertible {
         case .timestamp(let timestamp, let earliest, let latest):
             "record \(index) has the timestamp \(timestamp), \(earliest) to \(latest) expected"
         case .unreadableDueTime:
-            "record \(index) has an apus-due-time that is not milliseconds since 1970 in decimal digits"
+            "record \(index) has an apus-due-time that is not milliseconds since 1970 in decimal "
+                + "digits, such as 1714559400000; seconds and delays are refused"
         case .dueTime(let due, let latest):
-            "record \(index) is due at \(due), after \(latest): it may wait no longer than the "
+            "record \(index) is due at \(due), after \(latest): it may wait for nine tenths of the "
                 + "topic's retention.ms, and 365 days at most"
         }
     }

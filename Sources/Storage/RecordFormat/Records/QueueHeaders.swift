@@ -4,13 +4,21 @@ package import ApusPrimitives
 package enum QueueHeaders {
     /// Its value is a time in milliseconds since 1970, in decimal digits. No share group gets the record earlier.
     package static let due = "apus-due-time"
-    /// Its value is the id of the only share group that gets the record.
+    /// Its value is the `address` of the only share group that gets the record.
     package static let onlyFor = "apus-only-for"
     /// The bytes of either name, by which most other headers are told apart.
     @inline(__always) static var nameLength: Int { 13 }
 
     /// The longest that a record may wait in any topic: 365 days, in milliseconds.
     package static let longestWait: Int64 = 31_536_000_000
+
+    /// Nobody means a time before 1973. These are seconds or a delay, and their records would not wait at all.
+    package static var mistakenTimes: Range<Int64> { 1..<100_000_000_000 }
+
+    /// A topic's name has no colon.
+    package static func address(of group: String, in topic: String) -> String {
+        "\(topic):\(group)"
+    }
 
     /// Whether this is the name of one of them.
     package static func contains(_ name: Bytes) -> Bool {

@@ -278,13 +278,14 @@ package struct SharePartition: Sendable {
 
     /// The member's session has ended. Its deliveries still count.
     package mutating func release(_ member: ExactString) {
-        let settings = settings
-        window.update { if $0.lock?.member == member { $0.release(settings, failedAt: nil) } }
+        let (settings, holder) = (settings, ShareWindow.Holder(member))
+        window.update { if $0.lock?.holder == holder { $0.release(settings, failedAt: nil) } }
     }
 
     /// The member no longer fetches this partition, as after a rebalance. It may still acknowledge its records.
     package mutating func memberLeft(_ member: ExactString) {
-        window.update { if $0.lock?.member == member { $0.lock?.isOrphaned = true } }
+        let holder = ShareWindow.Holder(member)
+        window.update { if $0.lock?.holder == holder { $0.lock?.isOrphaned = true } }
     }
 
     // MARK: Time and the log

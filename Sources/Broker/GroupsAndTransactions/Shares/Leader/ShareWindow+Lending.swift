@@ -111,7 +111,7 @@ extension ShareWindow {
         for (position, batch) in batches.enumerated() {
             guard plan.visit(batch, at: position) else { break }
         }
-        let lock = Lock(deadline: deadline, member: demand.member)
+        let lock = Lock(deadline: deadline, holder: Holder(demand.member))
         update(plan.spans) { run, decision in
             guard run.isLendable else { return }
             switch decision {

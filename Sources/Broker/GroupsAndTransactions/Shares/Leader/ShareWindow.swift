@@ -58,9 +58,16 @@ struct ShareWindow: Sendable {
         case over
     }
 
+    /// A member, by the seeded 64-bit hash of its id. So a run has no reference, and costs nothing to copy.
+    struct Holder: Equatable, Sendable {
+        private let hash: Int
+
+        init(_ member: ExactString) { hash = member.hashValue }
+    }
+
     struct Lock: Equatable, Sendable {
         var deadline: MonotonicTime
-        let member: ExactString
+        let holder: Holder
         /// The member no longer fetches the partition, so the end of the lock says nothing about the records.
         var isOrphaned = false
     }
@@ -170,11 +177,12 @@ struct ShareWindow: Sendable {
 
     /// Whether `member` holds every offset of `spans`, which ascend inside the window.
     func isHeld<Change>(_ spans: [Span<Change>], by member: ExactString) -> Bool {
+        let holder = Holder(member)
         var next = 0
         for run in runs {
             while next < spans.count, spans[next].last < run.first { next += 1 }
             if next == spans.count { break }
-            if spans[next].first <= run.last, run.lock?.member != member { return false }
+            if spans[next].first <= run.last, run.lock?.holder != holder { return false }
         }
         return true
     }
