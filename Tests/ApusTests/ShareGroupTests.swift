@@ -84,13 +84,89 @@ internal import Testing
         let check = await desk.run("migrate check --back")
         #expect(check.code != .success && check.output.contains("records wait for a due time"))
 
+        #expect(await desk.run("produce jobs --due 30", input: "never\n").code == .usage)
         for (option, reason) in [
             ("--due 8d", "retention.ms"), ("--due 160h", "retention.ms"),
-            ("-H apus-due-time=soon", "digits"),
+            ("-H apus-due-time=soon", "digits"), ("-H apus-due-time=1714559400", "seconds"),
         ] {
             let refused = await desk.run("produce jobs \(option)", input: "never\n")
             #expect(refused.code == .failed && refused.errors.contains(reason))
         }
+    }
+
+    @Test("a kept job that has been deleted is not said to be sent again")
+    func deletedKept() async throws {
+        let desk = try Desk()
+        await desk("produce jobs", input: "a\n")
+        await desk("config set --group w share.delivery.count.limit=2")
+        await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        for _ in 0..<2 { try await desk.failFirstJob(of: "jobs", in: "w", as: 2) }
+        await desk("topic delete-records jobs --before 1 --execute")
+        #expect(await desk("group resend w") == [])
+        #expect(await desk("group describe w").last == "jobs 0 1 1 0 - - -")
+        #expect(await desk.run("group resend w --record other:0:0").code == .failed)
+    }
+
+    @Test("a due time that no member has come to keeps the cluster from going back")
+    func unreadDueTime() async throws {
+        let desk = try Desk()
+        await desk("produce jobs --due 1ms", input: "past\n")
+        await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        #expect(await !desk.run("migrate check --back").output.contains("due time"))
+        await desk("produce jobs --due 5d -z zstd", input: "late\n")
+        let check = await desk.run("migrate check --back")
+        #expect(check.code != .success && check.output.contains("records wait for a due time"))
+    }
+
+    @Test(
+        "behind jobs that wait or are kept, no finished one is repeated at another site",
+        arguments: ["restore", "standby"])
+    func otherSite(way: String) async throws {
+        let (source, target) = (try Desk(), try Desk())
+        await source("config set --group w share.delivery.count.limit=2")
+        // A restore numbers the records again.
+        await source("produce jobs", input: "deleted\ndeleted\nbad\n")
+        await source("topic delete-records jobs --before 2 --execute")
+        await source("group reset-offsets w --share --topic jobs --to-earliest --execute")
+        for _ in 0..<2 { try await source.failFirstJob(of: "jobs", in: "w", as: 2) }
+        for name in ["a", "b"] {
+            await source("produce jobs --due 5d", input: "late\n")
+            await source("produce jobs", input: "\(name)\n")
+        }
+        await source("produce jobs --due 1s", input: "soon\n")
+        #expect(
+            await source("consume jobs --share-group w --max 3").sorted() == ["a", "b", "soon"])
+        await source("produce jobs", input: "next\n")
+
+        if way == "restore" {
+            await source("backup \(source.place.path)/backup")
+            await target("restore \(source.place.path)/backup")
+        } else {
+            await target.follow(source)
+            await target("standby promote --execute")
+        }
+        let bad = way == "restore" ? 0 : 2
+        let lines = await target("group describe w")
+        #expect(lines.contains("jobs 0 \(bad) \(bad + 7) 1 - - -"))
+        #expect(lines.last?.hasPrefix("jobs 0 2 2") == true)
+        #expect(lines.last?.hasSuffix(" 1 \(bad)") == true)
+        #expect(await target("consume jobs --share-group w --exactly 1") == ["next"])
+        await target("group resend w")
+        #expect(await target("consume jobs --share-group w --exactly 1") == ["bad"])
+    }
+
+    @Test("progress that cannot be read is refused, and the group keeps its position")
+    func malformedProgress() async throws {
+        let desk = try Desk()
+        await desk("produce jobs", input: "a\nb\n")
+        await desk("group reset-offsets w --share --topic jobs --to-offset 1 --execute")
+        let partition = TopicPartition(topic: "jobs", partition: PartitionIndex(0))
+        let failures = try await desk.withCluster {
+            try await Admin($0).setShareOffsets(
+                of: "w", to: [partition: .zero], progress: [partition: ShareProgress(Bytes("x"))])
+        }
+        #expect(failures[partition]?.code == .invalidRequest)
+        #expect(await desk("group describe w").last == "jobs 0 1 2 1 - - -")
     }
 
     @Test("a job at the delivery limit is kept and listed, and can be sent again or discarded")
@@ -104,8 +180,12 @@ internal import Testing
         let json = await desk("group describe w --json").joined()
         #expect(json.contains(#""keptOffsets":[{"first":0,"last":1}]"#))
         #expect(await desk.run("migrate check --back").output.contains("failed records are kept"))
+        for command in ["group delete w", "group reset-offsets w --all-topics --to-latest"] {
+            #expect(await desk.run(command).errors.contains("0 waiting and 2 kept"))
+        }
 
         #expect(await desk("group resend w --record jobs:0:1").last == "jobs 0 kept 1 0 sent again")
+        #expect(await desk.run("migrate check --back").output.contains("were sent again are not"))
         #expect(await desk("consume jobs --share-group w --max 1") == ["b"])
         #expect(
             await desk("group resend w --discard").contains("jobs 0 kept 1 0 would be discarded"))
@@ -126,7 +206,8 @@ internal import Testing
         await desk("group reset-offsets w --share --topic jobs --to-earliest --execute")
         try await desk.failFirstJob(of: "jobs", in: "w")
         let letter = await desk("consume dlq.w --exactly 1 --json").joined()
-        #expect(letter.contains(#"["trace","17"]"#) == copies)
+        #expect(letter.contains(#"["trace","17"]"#))
+        #expect(letter.contains(#""value":"a""#) == copies)
 
         #expect(await desk("group resend w").last == "dlq.w 0 letters 1 0 sent again")
         #expect(await desk("group resend w") == [])

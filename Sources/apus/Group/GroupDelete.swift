@@ -56,7 +56,8 @@ struct GroupDelete: ClusterCommand {
     private func row(
         _ group: GroupDescription, _ session: ClusterSession, _ code: inout ExitCode
     ) async throws -> Row {
-        let offsets = try await session.admin.offsets(ofGroup: group.id, group.kind).count
+        let offsets = try await session.admin.offsets(ofGroup: group.id, group.kind)
+        session.noteBacklog(of: group.id, in: offsets.values)
         var fate = Row.Fate.wouldBeDeleted
         if !group.members.isEmpty {
             code = code.combined(
@@ -68,7 +69,7 @@ struct GroupDelete: ClusterCommand {
             let deleted = try await session.admin.delete(groups: [group.id])
             fate = session.value(of: deleted[group.id], &code) == nil ? .kept : .deleted
         }
-        return Row(group: group, offsets: offsets, fate: fate)
+        return Row(group: group, offsets: offsets.count, fate: fate)
     }
 
     private func write(_ rows: [Row], _ session: ClusterSession) {

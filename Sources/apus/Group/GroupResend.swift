@@ -74,6 +74,9 @@ struct GroupResend: ClusterCommand {
             throw ClientError.invalid("group \"\(group)\" is not a share group")
         }
         let offsets = try await session.admin.sharePartitions(of: group)
+        if let partition = choice?.partition, offsets[partition] == nil {
+            throw ClientError.invalid("group \"\(group)\" does not read partition \(partition)")
+        }
         var rows: [Row] = []
         // What was done is shown, whatever becomes of the rest.
         do {
@@ -93,7 +96,11 @@ struct GroupResend: ClusterCommand {
         write(rows, session)
         if rows.contains(where: { $0.skipped > 0 }) {
             return code.combined(
-                with: session.say(ClientError.invalid("some letters were skipped")))
+                with: session.say(
+                    ClientError.invalid(
+                        "some letters were skipped, and stay in their topic; to try them again, reset the "
+                            + "offsets of \"\(group).resent\", which also repeats the letters after them"
+                    )))
         }
         return code
     }
@@ -111,8 +118,10 @@ struct GroupResend: ClusterCommand {
                 size($0.clamped(to: offsets))
             }
             let others = backlog.keptCount - backlog.keptOffsets.map(size).reduce(0, +)
-            let mayHaveOthers = offsets.upperBound > backlog.keptOffsets.last?.upperBound ?? -1
-            return min(listed.reduce(0, +) + (mayHaveOthers ? max(others, 0) : 0), size(offsets))
+            guard others > 0, offsets.upperBound > backlog.keptOffsets.last?.upperBound ?? -1
+            else { return listed.reduce(0, +) }
+            session.note("\(partition) keeps more records than it lists, so the count may be lower")
+            return min(listed.reduce(0, +) + others, size(offsets))
         }
         session.restartTimeout()
         return try await session.admin.resend(
@@ -126,9 +135,13 @@ struct GroupResend: ClusterCommand {
     ) async throws {
         let settings = try await session.admin.settings(of: .group(group))
         let name = settings.first { $0.name == "errors.deadletterqueue.topic.name" }?.value ?? ""
+        guard let topic = name.split(whereSeparator: \.isWhitespace).first else { return }
         // Without topics every letter would be skipped, and would then count as sent.
-        guard let topic = name.split(whereSeparator: \.isWhitespace).first, !targets.isEmpty
-        else { return }
+        if targets.isEmpty {
+            return session.note(
+                "the letters in \(topic) stay, because the group reads no topic; start a member first"
+            )
+        }
         let memory = "\(group).resent"
         let sent = try await session.admin.committedOffsets(of: memory)
         for index in try await session.cluster.topic(String(topic)).partitions.indices {
@@ -138,6 +151,8 @@ struct GroupResend: ClusterCommand {
             var next = max(sent[partition]?.offset.rawValue ?? 0, 0)
             // Letters that come meanwhile stay, or a record that fails again would go round for ever.
             var end: Int64?
+            // Letters that were sent but cannot be remembered would be sent once more.
+            try await remember(next, in: partition, by: memory, session)
             while next < end ?? .max {
                 session.restartTimeout()
                 let response = try await session.admin.resend(
@@ -150,11 +165,16 @@ struct GroupResend: ClusterCommand {
                 }
                 if response.nextOffset <= next { break }
                 (next, end) = (response.nextOffset, response.endOffset)
-                let failures = try await session.admin.setOffsets(
-                    of: memory, to: [partition: Offset(next)])
-                if let failure = failures[partition] { throw failure }
+                try await remember(next, in: partition, by: memory, session)
             }
         }
+    }
+
+    private func remember(
+        _ next: Int64, in partition: TopicPartition, by memory: String, _ session: ClusterSession
+    ) async throws {
+        let failures = try await session.admin.setOffsets(of: memory, to: [partition: Offset(next)])
+        if let failure = failures[partition] { throw failure }
     }
 
     private func write(_ rows: [Row], _ session: ClusterSession) {

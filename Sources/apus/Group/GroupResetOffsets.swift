@@ -68,6 +68,10 @@ struct GroupResetOffsets: ClusterCommand {
         let (plan, isShareGroup) = try await reset.plan(session)
         var code = plan.failures.reduce(ExitCode.success) { $0.combined(with: session.say($1)) }
         if plan.steps.contains(where: { $0.new == nil }) { code = code.combined(with: .failed) }
+        if isShareGroup, plan.steps.contains(where: { $0.current != nil }) {
+            let offsets = try await session.admin.shareOffsets(of: group)
+            session.noteBacklog(of: group, in: plan.steps.compactMap { offsets[$0.partition] })
+        }
         var stored: Set<TopicPartition> = []
         if executes, plan.failures.isEmpty {
             stored = try await store(

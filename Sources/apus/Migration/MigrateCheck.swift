@@ -38,7 +38,11 @@ struct MigrateCheck: ClusterCommand {
         let files = try paths.map { try NodeFile($0, session.shell) }
         var findings = files.flatMap(\.findings)
         let survey: MigrationSurvey
-        do { survey = try await MigrationSurvey(session, goesBack: goesBack) } catch {
+        do {
+            survey = try await MigrationSurvey(
+                session, goesBack: goesBack, search: DueRecordSearch(cluster: session.cluster).finds
+            )
+        } catch {
             write(findings, session)
             throw error
         }

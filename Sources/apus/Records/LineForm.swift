@@ -48,7 +48,11 @@ struct LineForm: LineParser {
         if delay == nil,
             let time = try options.value(
                 "--due", expecting: "a length of time such as 30s, or \(UTCTime.expected)",
-                ResetTarget.time)
+                {
+                    ResetTarget.time($0).flatMap {
+                        QueueHeaders.mistakenTimes.contains($0.rawValue) ? nil : $0
+                    }
+                })
         {
             headers.append(RecordHeader(QueueHeaders.due, Bytes("\(max(time.rawValue, 0))")))
         }

@@ -54,6 +54,18 @@ internal import Testing
         #expect(try Data(contentsOf: segment).range(of: Data("only east".utf8)) != nil)
     }
 
+    @Test("a share group's progress does not outlast the records that the way back sets aside")
+    func progressBeyondCut() async throws {
+        await west.follow(east)
+        await west("standby promote --without-source --execute")
+        await east("produce t", input: "only east\n")
+        #expect(await east("consume t --share-group w --max 4").count == 4)
+        await west("produce t", input: "d\n")
+        await east.follow(west)
+        await east("standby promote --execute")
+        #expect(await east("group describe w").last == "t 0 3 4 1 - - -")
+    }
+
     @Test(
         "a topic that the source creates again is kept, and the plan does not promise whole transactions"
     )

@@ -136,6 +136,8 @@ extension ConsumerScenario {
 extension ShareStateOrder {
     /// The start offset of each item; nil for a deletion.
     var startOffsets: [Int64?] {
-        items.map { if case .initialize(let offset) = $0.change { offset.rawValue } else { nil } }
+        items.map {
+            if case .initialize(let offset, _) = $0.change { offset.rawValue } else { nil }
+        }
     }
 }

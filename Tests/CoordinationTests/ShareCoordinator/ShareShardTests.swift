@@ -27,6 +27,25 @@ private func write(
     private let initialize = ShareStateOperation.initialize(stateEpoch: 1, startOffset: .none)
     private let read = ShareStateOperation.read(.zero)
 
+    @Test("a copy has the first ranges of a very large state, and none while memory is short")
+    func copies() throws {
+        let (source, target) = (try ShareShardScenario(), try ShareShardScenario())
+        let ranges = (0..<13_000).map { range(2 * Int64($0) + 1...2 * Int64($0) + 1) }
+        try source.run(initialize)
+        try source.run(write(ranges))
+        let copy = ShareStateOperation.initialize(
+            stateEpoch: 2, startOffset: .zero, progress: try source.run(.copy).progress)
+        try target.run(copy)
+        try target.reload()
+        #expect(try target.run(read).ranges == Array(ranges.prefix(12_000)))
+
+        let short = try ShareShardScenario(memory: 1)
+        try short.run(initialize)
+        try short.run(copy)
+        let state = try short.run(read)
+        #expect(state.startOffset == .zero && state.ranges.isEmpty)
+    }
+
     @Test(
         "random writes give what a table of offsets gives, through snapshots, pruning and reloads")
     func model() throws {

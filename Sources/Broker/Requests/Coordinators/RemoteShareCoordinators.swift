@@ -91,7 +91,7 @@ final class RemoteShareCoordinators: Sendable {
             case .read: send(batch, as: ReadShareGroupStateRequest.self)
             case .write: send(batch, as: WriteShareGroupStateRequest.self)
             case .delete: send(batch, as: DeleteShareGroupStateRequest.self)
-            case .summary: send(batch, as: ReadShareGroupStateSummaryRequest.self)
+            case .summary, .copy: send(batch, as: ReadShareGroupStateSummaryRequest.self)
             }
         }
     }
@@ -127,7 +127,7 @@ extension ShareStateOperation {
         case .read: .readShareGroupState
         case .write: .writeShareGroupState
         case .delete: .deleteShareGroupState
-        case .summary: .readShareGroupStateSummary
+        case .summary, .copy: .readShareGroupStateSummary
         }
     }
 }

@@ -12,8 +12,10 @@ extension ShareStates {
         for (index, item) in order.items.enumerated() {
             let done: Done<Void> = { results.put($0, at: index) }
             switch item.change {
-            case .initialize(let start):
-                initialize(item.key, stateEpoch: order.epoch.rawValue, startOffset: start, done)
+            case .initialize(let start, let progress):
+                initialize(
+                    item.key, stateEpoch: order.epoch.rawValue, startOffset: start,
+                    progress: progress, done)
             case .delete: delete(item.key, stateEpoch: order.epoch.rawValue, done)
             case .restore:
                 restore(item.key) { lease.perform { $0.restored(item.key, at: $1) } }

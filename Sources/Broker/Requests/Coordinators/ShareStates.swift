@@ -95,9 +95,11 @@ final class ShareStates: Sendable {
     /// Discards the share partition's state, unless this repeats an earlier call.
     func initialize(
         _ key: SharePartitionKey, stateEpoch: Int32, startOffset: Offset,
-        _ done: @escaping Done<Void>
+        progress: ShareProgress = .empty, _ done: @escaping Done<Void>
     ) {
-        enqueue(.initialize(stateEpoch: stateEpoch, startOffset: startOffset), key) {
+        enqueue(
+            .initialize(stateEpoch: stateEpoch, startOffset: startOffset, progress: progress), key
+        ) {
             done($0.map { _ in })
         }
     }
@@ -129,9 +131,12 @@ final class ShareStates: Sendable {
         enqueue(.delete(stateEpoch: stateEpoch), key) { done($0.map { _ in }) }
     }
 
-    /// The state without its ranges; `.absent` if there is none.
-    func summary(_ key: SharePartitionKey, _ done: @escaping Done<SharePartitionState>) {
-        enqueue(.summary, key, done)
+    /// The state, as a rule without its ranges; `.absent` if there is none.
+    func summary(
+        _ key: SharePartitionKey, withRanges: Bool = false,
+        _ done: @escaping Done<SharePartitionState>
+    ) {
+        enqueue(withRanges ? .copy : .summary, key, done)
     }
 
     /// Asks each share coordinator once for this broker's share partitions that wait for dead letters.

@@ -38,6 +38,26 @@ extension StandbyWork {
         }
     }
 
+    func readShares(_ answer: @escaping Answer) {
+        coordinators.shares.placedOverviews { shards in
+            inBackground(answer) {
+                var response = StandbyTaskResponse()
+                for (index, _, overview) in shards {
+                    response.coordinators.append(.with { $0.partition = index.rawValue })
+                    for (key, state) in overview.states where state.startOffset >= .zero {
+                        var entry = StandbyTaskResponse.GroupOffset()
+                        (entry.topicId, entry.partition) = (key.topic, key.partition.rawValue)
+                        entry.offset = state.startOffset.rawValue
+                        entry.progress = state.progress.bytes
+                        response.groups.append(
+                            .with { ($0.id, $0.offsets) = (key.group.text, [entry]) })
+                    }
+                }
+                return response
+            }
+        }
+    }
+
     /// A step stores offsets only while their point is the newest, so those of a former keeper cannot come late.
     func storeOffsets(ofPoint number: Int64, _ answer: @escaping Answer) {
         let (image, own) = (view.now.image, view.now.settings.nodeID)
@@ -139,6 +159,7 @@ extension StandbyWork {
             topic.topicName = named.topic
             topic.partitions = [named.offset].messages {
                 ($0.partitionIndex, $0.startOffset) = ($1.partition, $1.offset)
+                $0.progress = $1.progress
             }
         }
         let nothing = AlterShareGroupOffsetsRequest.with { $0.groupId = group }

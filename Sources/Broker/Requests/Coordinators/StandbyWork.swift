@@ -31,6 +31,7 @@ struct StandbyWork: Sendable {
         case .inspect?: inBackground(answer) { survey(.inspect) }
         case .seal?: seal(answer)
         case .readOffsets?: readOffsets(of: choice, answer)
+        case .readShares?: readShares(answer)
         case .storeOffsets?: storeOffsets(ofPoint: request.number, answer)
         case .readEnds? where view.now.image.standby?.state == .handedOver:
             abortTransactions { _, areOver in

@@ -12,6 +12,7 @@ internal import ApusWireProtocol
 /// - The start offset is -1 in a partition that the group has not read yet, or that does not exist.
 /// - The lag is -1 then too, and also while the partition's leader does not tell its latest offset.
 /// - Tagged fields of Apus count the records that wait or are kept. Those that are kept or not due are not lag.
+///   Another one has the `ShareProgress`, if the request asks for it.
 /// - A group or partition that is named again is passed over.
 struct DescribeShareGroupOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...1
@@ -43,18 +44,21 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
         }
         let call = call.holdingConnection()
         let results = Gathered<Group>(asked.count) { all in call.answer(.with { $0.groups = all }) }
-        describe(0, of: asked, call, results)
+        describe(0, of: asked, withProgress: request.includesProgress, call, results)
     }
 
     /// Describes a group and then those after it, so that one request has few calls under way.
     private func describe(
-        _ index: Int, of asked: [Asked], _ call: Call<Response>, _ results: Gathered<Group>
+        _ index: Int, of asked: [Asked], withProgress: Bool, _ call: Call<Response>,
+        _ results: Gathered<Group>
     ) {
         let id = asked[index].groupId
         let done: @Sendable (Group) -> Void = { group in
             results.put(group, at: index)
             if index + 1 == asked.count { return }
-            call.connection.loop.execute { describe(index + 1, of: asked, call, results) }
+            call.connection.loop.execute {
+                describe(index + 1, of: asked, withProgress: withProgress, call, results)
+            }
         }
         groups.submit(id, for: call) {
             $0.sharePartitions(of: id, $1)
@@ -63,7 +67,9 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             case .failure(let error): done(.refusal(error.code, group: id, message: error.message))
             case .success(let initialized):
                 let (group, positions) = outline(asked[index], initialized)
-                fill(group, at: positions, withLag: call.version >= 1, done)
+                fill(
+                    group, at: positions, withLag: call.version >= 1, withProgress: withProgress,
+                    done)
             }
         }
     }
@@ -107,7 +113,7 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
 
     /// Reads the latest offsets after the states, so that no start offset is beyond them.
     private func fill(
-        _ outline: Group, at positions: [Position], withLag: Bool,
+        _ outline: Group, at positions: [Position], withLag: Bool, withProgress: Bool,
         _ done: @escaping @Sendable (Group) -> Void
     ) {
         let gathered = Gathered<Result<SharePartitionState, Refusal>>(positions.count) {
@@ -122,7 +128,7 @@ struct DescribeShareGroupOffsetsHandler: RequestHandler {
             }
         }
         for (index, position) in positions.enumerated() {
-            states.summary(position.key) { gathered.put($0, at: index) }
+            states.summary(position.key, withRanges: withProgress) { gathered.put($0, at: index) }
         }
     }
 }
@@ -136,6 +142,7 @@ extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePar
         case .success(let state):
             (startOffset, leaderEpoch) = (state.startOffset.rawValue, state.leaderEpoch.rawValue)
             lag = latest.flatMap { state.lag(behind: $0.offset, skipping: $0.gaps.ranges) } ?? -1
+            progress = state.progress.bytes
             guard let held = state.held else { return }
             (waitingCount, nextTime) = (held.waitingCount, held.nextTime.rawValue)
             (keptCount, keptOffsets) = (held.keptCount, held.keptOffsets)

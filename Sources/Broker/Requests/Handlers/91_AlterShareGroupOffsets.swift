@@ -8,6 +8,8 @@ internal import ApusWireProtocol
 ///
 /// If the group did not read a topic before, the partitions that the request leaves out start by
 /// `share.auto.offset.reset`.
+///
+/// A restore and a standby give each partition a `ShareProgress` in a tagged field, which replaces what is discarded.
 struct AlterShareGroupOffsetsHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...0
 

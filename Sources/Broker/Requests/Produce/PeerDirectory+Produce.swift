@@ -10,9 +10,9 @@ extension ProduceRequest {
     /// Those that name topics and take current batches.
     static let ownVersions: ClosedRange<Int16> = 3...12
 
-    init(own batch: Bytes, to target: TopicPartition, acks: Int16) {
+    init(own batch: Bytes, to target: TopicPartition) {
         self.init()
-        self.acks = acks
+        acks = -1
         // How long another broker may wait for its replicas.
         timeoutMs = 10_000
         transactionalId = nil

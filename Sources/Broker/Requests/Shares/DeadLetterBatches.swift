@@ -8,7 +8,7 @@ internal import ApusWireProtocol
 /// The headers that a broker gives a dead letter.
 enum LetterHeaders {
     static let prefix = "__dlq.errors."
-    /// In a letter without a copy. Its offset means another record once the topic is created again.
+    /// In a letter without a key or a value. Its offset means another record once the topic is created again.
     static let topicID = "__apus.topic.id"
 
     /// Whether a header goes from a record into its letter, and back.
@@ -22,11 +22,13 @@ enum LetterHeaders {
 
 /// Dead letters that are still to be written, and how they are cut into record batches.
 ///
-/// A letter has no copy of its record if that is too large for the topic, deleted or unreadable. Its
-/// message header says so. Waiting would not help, and would hold up the share partition. A compressed
-/// record that is too large without compression gets a compressed batch of its own.
+/// A letter has its record's headers, and if copies are on its key and value. It has none of them if the record is
+/// too large for the topic, deleted or unreadable. If copies are on, its message header says so. Waiting would not
+/// help, and would hold up the share partition. A compressed record that is too large without compression gets a
+/// compressed batch of its own.
 ///
-/// If a codec is missing, the letters do wait, because their copies can be made once it is installed.
+/// Letters wait for their copies while a codec is missing, or the disk or the bucket fails. They do not wait for
+/// headers alone.
 struct DeadLetterBatches: Sendable {
     struct Batch: Sendable {
         let bytes: Bytes
@@ -34,9 +36,16 @@ struct DeadLetterBatches: Sendable {
         let hasCopies: Bool
     }
 
+    /// What a letter takes of a record.
+    private struct Original {
+        let key: Bytes?
+        let value: Bytes?
+        let headers: [RecordHeader]
+    }
+
     /// The records of one stored batch, by offset.
     private struct Originals {
-        var records: [Offset: Record] = [:]
+        var records: [Offset: Original] = [:]
         /// The last offset that they cover.
         var last = Offset.none
         var codec = Compression.none
@@ -52,24 +61,25 @@ struct DeadLetterBatches: Sendable {
     private var letters: ArraySlice<DeadLetter>
     private let key: SharePartitionKey
     private let topic: String
-    private let source: Partition?
+    private let source: Partition
+    private let copies: Bool
     private let contentLimit: Int
     /// The most bytes of a batch with one letter, and with several.
     private var (singleLimit, batchLimit): (Int, Int)
 
     /// - Parameters:
     ///   - topic: the name of the key's topic.
-    ///   - source: nil if no copies are wanted.
     ///   - limit: the largest batch that the dead-letter topic takes.
     ///   - contentLimit: the bytes that a stored batch may expand to.
     init(
         _ letters: [DeadLetter], of key: SharePartitionKey, topic: String,
-        copiesFrom source: Partition?, limit: Int, contentLimit: Int
+        from source: Partition, copies: Bool, limit: Int, contentLimit: Int
     ) {
         self.letters = letters.filter { $0.first <= $0.last }[...]
         self.key = key
         self.topic = topic
         self.source = source
+        self.copies = copies
         self.contentLimit = contentLimit
         singleLimit = limit
         batchLimit = min(limit, 256 << 10)
@@ -98,17 +108,19 @@ struct DeadLetterBatches: Sendable {
         var builder = RecordBatchBuilder()
         var (count, hasCopies) = (0, false)
         while let letter = rest.letters.first {
-            if let source, letter.first > originals.last || count == 0 {
-                do throws(Refusal) { originals = try read(source, from: letter.first) } catch {
+            if letter.first > originals.last || count == 0 {
+                do throws(Refusal) { originals = try read(from: letter.first) } catch {
                     // The letters so far need not wait for it.
                     if count > 0 { break }
-                    throw error
+                    if copies || error.code != .kafkaStorageError { throw error }
+                    originals = Originals(last: letter.first)
                 }
             }
             var original = originals.records[letter.first]
             var headers = headers(
-                of: letter, notCopied: source != nil && original == nil ? originals.absence : nil)
-            headers += original?.headers.filter(LetterHeaders.isOfApplication) ?? []
+                of: letter, hasContent: original?.key != nil || original?.value != nil,
+                notCopied: original == nil ? originals.absence : nil)
+            headers += original?.headers ?? []
             if original != nil, Self.batchOverhead + Self.size(original, headers) > singleLimit {
                 if originals.codec != .none, count > 0 { break }
                 if let bytes = try compressed(original, headers, like: originals.codec, at: now) {
@@ -116,7 +128,8 @@ struct DeadLetterBatches: Sendable {
                     return (Batch(bytes: bytes, letterCount: 1, hasCopies: true), rest)
                 }
                 original = nil
-                headers = self.headers(of: letter, notCopied: "it is too large for this topic")
+                headers = self.headers(
+                    of: letter, hasContent: false, notCopied: "it is too large for this topic")
             }
             if count > 0, builder.sizeInBytes + Self.size(original, headers) > batchLimit { break }
             builder.append(
@@ -148,7 +161,7 @@ struct DeadLetterBatches: Sendable {
     /// A batch of one letter, if the record was compressed and it fits. The producer may have compressed
     /// harder than this broker does, so zstd is tried too.
     private func compressed(
-        _ original: Record?, _ headers: [RecordHeader], like codec: Compression, at now: Timestamp
+        _ original: Original?, _ headers: [RecordHeader], like codec: Compression, at now: Timestamp
     ) throws(Refusal) -> Bytes? {
         if codec == .none { return nil }
         for candidate in codec == .zstd ? [codec] : [codec, .zstd] {
@@ -166,24 +179,25 @@ struct DeadLetterBatches: Sendable {
     }
 
     /// Of the letter for `letter.first`. The names and the first two causes are Kafka's.
-    private func headers(of letter: DeadLetter, notCopied reason: String?) -> [RecordHeader] {
+    private func headers(of letter: DeadLetter, hasContent: Bool, notCopied reason: String?)
+        -> [RecordHeader]
+    {
         var message =
             switch letter.cause {
             case .rejected: "Offset rejected by client."
             case .deliveryLimit: "Offset delivery count exceeded the threshold."
             case .deleted: "Offset was deleted before it could be delivered again."
             }
-        if let reason { message += " The record was not copied: \(reason)." }
-        let hasCopy = source != nil && reason == nil
+        if copies, let reason { message += " The record was not copied: \(reason)." }
         return [
             ("topic", topic), ("partition", "\(key.partition.rawValue)"),
             ("offset", "\(letter.first.rawValue)"), ("group", key.group.text),
             ("delivery.count", "\(letter.deliveryCount)"), ("message", message),
         ].map { RecordHeader(LetterHeaders.prefix + $0, Bytes($1)) }
-            + (hasCopy ? [] : [RecordHeader(LetterHeaders.topicID, Bytes("\(key.topic)"))])
+            + (hasContent ? [] : [RecordHeader(LetterHeaders.topicID, Bytes("\(key.topic)"))])
     }
 
-    private static func size(_ original: Record?, _ headers: [RecordHeader]) -> Int {
+    private static func size(_ original: Original?, _ headers: [RecordHeader]) -> Int {
         let copy = (original?.key?.count ?? 0) + (original?.value?.count ?? 0)
         return headers.reduce(recordOverhead + copy) {
             $0 + headerOverhead + $1.key.count + ($1.value?.count ?? 0)
@@ -191,7 +205,7 @@ struct DeadLetterBatches: Sendable {
     }
 
     /// Reads the stored batch that has the offset, or the next one.
-    private func read(_ source: Partition, from offset: Offset) throws(Refusal) -> Originals {
+    private func read(from offset: Offset) throws(Refusal) -> Originals {
         var originals = Originals(last: offset)
         let bytes: Bytes
         do {
@@ -199,6 +213,7 @@ struct DeadLetterBatches: Sendable {
                 from: offset, isolation: .uncommitted, maxBytes: 1, minOneBatch: true)
             guard let region = read.slice.region else {
                 if read.isArchived {
+                    guard copies else { return originals }
                     throw Refusal(.offsetNotAvailable, "offset \(offset) waits for the bucket")
                 }
                 // A new leader's high watermark may still be below records that were delivered.
@@ -217,14 +232,19 @@ struct DeadLetterBatches: Sendable {
             guard let batch = try batches.next() else { return originals }
             try batch.validate(from: .log)
             let last = min(batch.header.lastOffset, offset.advanced(by: Self.originalLimit))
-            (originals.last, originals.codec) = (max(offset, last), batch.header.compression)
+            (originals.last, originals.codec) = (
+                max(offset, last), copies ? batch.header.compression : .none
+            )
             if batch.header.attributes.isControl { return originals }
             var cursor = try batch.records(decompressionLimit: contentLimit)
             while let record = try cursor.next(), record.offset <= last {
-                if record.offset >= offset { originals.records[record.offset] = record }
+                guard record.offset >= offset else { continue }
+                originals.records[record.offset] = Original(
+                    key: copies ? record.key : nil, value: copies ? record.value : nil,
+                    headers: record.headers.filter(LetterHeaders.isOfApplication))
             }
         } catch {
-            if error.isLibraryFailure { throw Refusal(error) }
+            if copies, error.isLibraryFailure { throw Refusal(error) }
             originals.absence = "its batch cannot be read"
         }
         return originals

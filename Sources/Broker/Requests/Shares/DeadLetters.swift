@@ -83,8 +83,8 @@ struct DeadLetters: Sendable {
         let limits = now.configuration(ofTopic: name)
         let batches = DeadLetterBatches(
             letters, of: key, topic: source,
-            copiesFrom: settings.copiesDeadLetters
-                ? try now.partition(source, key.partition.rawValue) : nil,
+            from: try now.partition(source, key.partition.rawValue),
+            copies: settings.copiesDeadLetters,
             limit: min(limits.maxMessageBytes, now.settings.maxRequestBytes / 2),
             contentLimit: now.settings.maxRequestBytes)
         let index = key.partition.rawValue % Int32(topic.partitions.count)
@@ -119,7 +119,7 @@ struct DeadLetters: Sendable {
 
     /// On a background thread.
     func produce(_ batch: Bytes, to target: TopicPartition, _ done: @escaping Done) {
-        let request = ProduceRequest(own: batch, to: target, acks: -1)
+        let request = ProduceRequest(own: batch, to: target)
         let now = view.now
         let leader = now.image.partition(target)?.leader ?? .none
         if leader == now.settings.nodeID { return append(request, in: now, done) }

@@ -16,7 +16,7 @@ struct PointKeeper {
     private static let stallMilliseconds: Int64 = 5000
     /// Kafka is taken to have no more writers after this time without a change. It is above the pace of automatic commits.
     private static let quietMilliseconds: Int64 = 10_000
-    /// The bytes of offsets in one record, and of the transactional ids or topics.
+    /// The bytes of offsets in one record, which the largest `ShareProgress` fits, and of the transactional ids or topics.
     private static let (offsetBytes, nameBytes) = (2 << 20, 256 << 10)
 
     private let source: Source
@@ -201,6 +201,12 @@ struct PointKeeper {
         if point == nil, plan.limits.isEmpty { return try await store(plan, nil, [], in: image) }
         let own = try await site.ask(.readOffsets)
         try site.require(own, covers: CoordinatorTopic.offsets)
+        // This keeper may not be the one that stored them, and none may stay beyond a log that has been cut.
+        if !plan.limits.isEmpty {
+            let stored = try await site.ask(.readShares)
+            try site.require(stored, covers: CoordinatorTopic.shareStates)
+            shares = stored.values(ofShareGroups: true)
+        }
         let offsets = OffsetPlan(
             point, plan, over: own.groupValues.merging(shares) { $1 },
             missing: missingOffsets, in: image)
@@ -244,6 +250,7 @@ struct PointKeeper {
             var bytes = 0
             let part = offsets.prefix { position, value in
                 bytes += 40 + position.group.id.text.utf8.count + value.metadata.text.utf8.count
+                bytes += value.progress.bytes.count
                 return bytes <= Self.offsetBytes
             }
             offsets = offsets.dropFirst(part.count)
@@ -318,6 +325,7 @@ struct PointKeeper {
                 position.partition.topic, position.partition.index.rawValue
             )
             (entry.offset, entry.metadata) = (value.offset.rawValue, value.metadata.text)
+            entry.progress = value.progress.bytes
             groups[groups.count - 1].offsets.append(entry)
         }
         return groups

@@ -5,7 +5,7 @@ internal import ApusWireProtocol
 /// What has to change so that this cluster has the offsets of a point. Performs no I/O.
 ///
 /// Invariants:
-/// - No group's offset passes the end of its partition's mark.
+/// - No group's offset, and no share group's progress, passes the end of its partition's mark.
 /// - An offset that the source has deleted is deleted here, or its group would skip what it was to read again.
 /// - A group that never had offsets from the source keeps its own. So a group is noted before its offsets are stored, and until
 ///   they are deleted.
@@ -22,7 +22,7 @@ struct OffsetPlan {
 
     /// - Parameters:
     ///   - point: nil unless it has arrived.
-    ///   - own: this cluster's offsets. Of share groups it has those that are known.
+    ///   - own: this cluster's offsets. Of share groups it has those that are known, and all if the plan has limits.
     ///   - missing: of the previous plan.
     init(
         _ point: SourcePoint?, _ plan: PointPlan, over own: GroupValues,
@@ -30,20 +30,19 @@ struct OffsetPlan {
     ) {
         (self.own, self.missing) = (own, missing)
         for (position, value) in own {
-            guard let limit = plan.limits[position.partition], value.offset > limit else {
-                continue
-            }
-            wanted[position] = GroupValue(offset: limit)
+            guard let limit = plan.limits[position.partition] else { continue }
+            wanted[position] =
+                value.offset > limit ? GroupValue(offset: limit) : value.limited(to: limit)
         }
         guard let point else { return }
         var theirs = GroupValues()
         var present: Set<CopiedGroup> = []
-        for (position, var value) in point.groups where value.offset >= .zero {
+        for (position, value) in point.groups where value.offset >= .zero {
             guard let (copy, mark) = plan.reached[position.partition],
                 let topic = image.topic(copy.topic)
             else { continue }
-            value.offset = min(value.offset, mark.end)
-            theirs[GroupPosition(group: position.group, partition: copy)] = value
+            theirs[GroupPosition(group: position.group, partition: copy)] =
+                value.limited(to: mark.end)
             present.insert(CopiedGroup(name: position.group, topic: topic.name.exact))
         }
         wanted.merge(theirs) { $1 }

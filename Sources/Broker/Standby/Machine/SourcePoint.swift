@@ -26,6 +26,14 @@ struct GroupValue: Equatable, Sendable {
 
     var offset: Offset
     var metadata = ExactString("")
+    var progress = ShareProgress.empty
+
+    /// The same in a log that ends there. It says nothing of later offsets, which other records may get.
+    func limited(to end: Offset) -> GroupValue {
+        GroupValue(
+            offset: min(offset, end), metadata: metadata,
+            progress: progress.renumbered { min($0, end) })
+    }
 }
 
 typealias GroupValues = [GroupPosition: GroupValue]
@@ -71,14 +79,18 @@ extension StandbyTaskResponse {
         Dictionary(logs.map { ($0.id, $0) }) { $0.leaderEpoch > $1.leaderEpoch ? $0 : $1 }
     }
 
-    var groupValues: GroupValues {
+    var groupValues: GroupValues { values(ofShareGroups: false) }
+
+    func values(ofShareGroups: Bool) -> GroupValues {
         var values = GroupValues()
         for group in groups {
-            let name = GroupName(id: group.id.exact, isShareGroup: false)
+            let name = GroupName(id: group.id.exact, isShareGroup: ofShareGroups)
             for entry in group.offsets {
                 let id = TopicIDPartition(entry.topicId, PartitionIndex(entry.partition))
                 values[GroupPosition(group: name, partition: id)] =
-                    GroupValue(offset: Offset(entry.offset), metadata: entry.metadata.exact)
+                    GroupValue(
+                        offset: Offset(entry.offset), metadata: entry.metadata.exact,
+                        progress: ShareProgress(entry.progress))
             }
         }
         return values

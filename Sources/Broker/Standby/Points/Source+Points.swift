@@ -74,7 +74,7 @@ extension Source {
         throw Obstacle("a partition of \(name) has no leader")
     }
 
-    /// The start offsets of the share groups.
+    /// The start offsets of the share groups, with their progress.
     func sharePositions() async throws -> GroupValues {
         let admin = try await admin()
         let groups = try await groups(of: admin).filter(\.isShareGroup)
@@ -121,9 +121,13 @@ extension Source {
                 tasks in
                 for group in groups[start...].prefix(groupLimit) {
                     tasks.addTask {
-                        let kind: GroupDescription.Kind? = group.isShareGroup ? .share : nil
+                        let id = group.id.text
                         do {
-                            return (group, try await admin.offsets(ofGroup: group.id.text, kind))
+                            guard group.isShareGroup else {
+                                return (group, try await admin.committedOffsets(of: id))
+                            }
+                            let all = try await admin.sharePartitions(of: id, withProgress: true)
+                            return (group, all.filter { $0.value.offset >= .zero })
                         } catch let error as ClientError where error.isMissing {
                             return (group, [:])
                         }
@@ -136,7 +140,8 @@ extension Source {
                             group: group,
                             partition: TopicIDPartition(topic, partition.partition))
                         values[position] = GroupValue(
-                            offset: committed.offset, metadata: committed.metadata.exact)
+                            offset: committed.offset, metadata: committed.metadata.exact,
+                            progress: committed.progress)
                     }
                 }
             }

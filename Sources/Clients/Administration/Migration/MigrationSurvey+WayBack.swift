@@ -174,15 +174,15 @@ extension MigrationSurvey {
         let kept = MigrationFinding.blocker(
             .group,
             "failed records are kept, and Kafka would deliver them once more and then drop them",
-            "Send them again or discard them with 'apus group resend'.")
-        let unread = MigrationFinding.note(
+            "Send them again with 'apus group resend' and let the group finish them, or discard them."
+        )
+        let resent = MigrationFinding.blocker(
             .group,
-            "no member has come to some records, so this check cannot tell whether they wait for a due time",
-            "If producers set due times, let the group catch up, and check again.")
+            "records that were sent again are not finished, and Kafka would drop them at their first failure",
+            "Let the group finish them.")
         return MigrationFinding.merged(
-            backlogs.filter { $0.waiting > 0 }.map { ($0.group, waiting) }
-                + laggingShareGroups.map { ($0, unread) }
-                + backlogs.filter { $0.kept > 0 }.map { ($0.group, kept) })
+            waitingShareGroups.map { ($0, waiting) } + keepingShareGroups.map { ($0, kept) }
+                + resendingShareGroups.map { ($0, resent) })
     }
 
     private var gapFindings: [MigrationFinding] {

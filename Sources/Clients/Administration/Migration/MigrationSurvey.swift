@@ -1,6 +1,6 @@
 internal import ApusClient
 internal import ApusMetadata
-internal import ApusPrimitives
+package import ApusPrimitives
 internal import ApusRecordFormat
 internal import ApusWireProtocol
 
@@ -48,10 +48,10 @@ package struct MigrationSurvey {
     var hiddenGroups: [String] = []
     /// The streams groups in which a member has a `group.instance.id`.
     var staticStreamsGroups: [String] = []
-    /// The share groups in which records wait or are kept.
-    var backlogs: [(group: String, waiting: Int64, kept: Int64)] = []
-    /// They know no due time of a record that no member has come to.
-    var laggingShareGroups: [String] = []
+    /// The share groups in which records wait, those that keep some, and those that have yet to finish some that were sent again.
+    var waitingShareGroups: [String] = []
+    var keepingShareGroups: [String] = []
+    var resendingShareGroups: [String] = []
     var acls: [ACL] = []
     /// The topics in which a leader has skipped offsets (`OffsetGap`).
     var topicsWithGaps: [String] = []
@@ -62,12 +62,17 @@ package struct MigrationSurvey {
 }
 
 extension MigrationSurvey {
+    /// Says whether a record of the partition, from that offset on, is not yet due for the share group.
+    package typealias DueSearch = (String, TopicPartition, Offset) async throws -> Bool
+
     private static let topicsPerRequest = 200
 
     /// Throws if the cluster cannot be reached at all.
     ///
-    /// - Parameter goesBack: whether to read ACLs, gaps and waiting records, which only `findingsForKafka` needs.
-    package init(_ session: any AdminSession, goesBack: Bool) async throws {
+    /// - Parameters:
+    ///   - goesBack: whether to read ACLs, gaps and waiting records, which only `findingsForKafka` needs.
+    ///   - search: a share group knows no due time of a record that no member has come to.
+    package init(_ session: any AdminSession, goesBack: Bool, search: DueSearch) async throws {
         self.init()
         let metadata = try await session.cluster.describe(topics: nil, by: session.deadline)
         features = try await session.admin.features().filter { $0.level > 0 }
@@ -85,7 +90,7 @@ extension MigrationSurvey {
         }
         let visible = metadata.topics.map(\.name)
         hiddenTopics = await ask(session) { try await $0.hiddenTopics(besides: visible) } ?? []
-        await addGroups(session, goesBack: goesBack)
+        await addGroups(session, goesBack: goesBack, search)
         guard goesBack else { return }
         acls = await ask(session, Self.allACLs) ?? []
         let gaps = await ask(session) {
@@ -103,7 +108,9 @@ extension MigrationSurvey {
         }
     }
 
-    private mutating func addGroups(_ session: any AdminSession, goesBack: Bool) async {
+    private mutating func addGroups(
+        _ session: any AdminSession, goesBack: Bool, _ search: DueSearch
+    ) async {
         let listing = await ask(session) { try await $0.listGroups() }
         failures += listing?.failures.map(\.description) ?? []
         func ids(ofType type: String) -> [String] {
@@ -117,14 +124,22 @@ extension MigrationSurvey {
         await addStaticMembers(of: ids(ofType: "streams"), session)
         guard goesBack, level(of: SupportedFeatures.shares.name) > 0 else { return }
         for id in ids(ofType: "share") {
-            let offsets = await ask(session) { try await $0.sharePartitions(of: id) }
-            if offsets?.values.contains(where: { $0.lag ?? 0 > 0 }) == true {
-                laggingShareGroups.append(id)
+            let offsets = await ask(session) {
+                try await $0.sharePartitions(of: id, withProgress: true)
             }
-            let all = (offsets ?? [:]).values.map(\.backlog).filter { !$0.isEmpty }
-            if all.isEmpty { continue }
-            let waiting = all.reduce(Int64(0)) { $0 + $1.waitingCount }
-            backlogs.append((id, waiting, all.reduce(0) { $0 + $1.keptCount }))
+            let all = (offsets ?? [:]).values.map(\.backlog)
+            var waits = all.contains { $0.waitingCount > 0 }
+            for (partition, start) in (offsets ?? [:]).sorted(by: { $0.key < $1.key })
+            where !waits && start.lag != 0 {
+                waits =
+                    await ask(session) { _ in try await search(id, partition, start.offset) }
+                    == true
+            }
+            if waits { waitingShareGroups.append(id) }
+            if all.contains(where: { $0.keptCount > 0 }) { keepingShareGroups.append(id) }
+            if offsets?.values.contains(where: \.progress.hasResentRecords) == true {
+                resendingShareGroups.append(id)
+            }
         }
     }
 

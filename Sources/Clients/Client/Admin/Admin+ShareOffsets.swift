@@ -1,5 +1,5 @@
 package import ApusPrimitives
-internal import ApusWireProtocol
+package import ApusWireProtocol
 
 extension Admin {
     /// A share group's start offsets with their lag. Partitions in which it has not started are left
@@ -9,12 +9,13 @@ extension Admin {
     }
 
     /// The same, and with offset -1 the partitions that the group has, but has not started in.
-    package func sharePartitions(of group: String) async throws -> [TopicPartition: CommittedOffset]
-    {
+    package func sharePartitions(
+        of group: String, withProgress: Bool = false
+    ) async throws -> [TopicPartition: CommittedOffset] {
         var asked = DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup()
         (asked.groupId, asked.topics) = (group, nil)
         var request = DescribeShareGroupOffsetsRequest()
-        request.groups = [asked]
+        (request.groups, request.includesProgress) = ([asked], withProgress)
         return try await askShareCoordinator(of: group, request) { response in
             guard let found = response.groups.first else {
                 throw ClientError.omitted("group \"\(group)\"")
@@ -32,6 +33,7 @@ extension Admin {
                     offsets[partition] = CommittedOffset(
                         offset: Offset(part.startOffset), lag: part.lag < 0 ? nil : part.lag)
                     offsets[partition]?.backlog = ShareBacklog(part)
+                    offsets[partition]?.progress = ShareProgress(part.progress)
                 }
             }
             return offsets
@@ -42,7 +44,8 @@ extension Admin {
     ///
     /// - Returns: the error of each partition whose offset was not set.
     package func setShareOffsets(
-        of group: String, to offsets: [TopicPartition: Offset]
+        of group: String, to offsets: [TopicPartition: Offset],
+        progress: [TopicPartition: ShareProgress] = [:]
     ) async throws -> [TopicPartition: ClientError] {
         var request = AlterShareGroupOffsetsRequest()
         request.groupId = group
@@ -53,6 +56,7 @@ extension Admin {
                 var part = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition()
                 part.partitionIndex = partition.partition.rawValue
                 part.startOffset = offset.rawValue
+                part.progress = progress[partition]?.bytes ?? .empty
                 return part
             }
             return topic

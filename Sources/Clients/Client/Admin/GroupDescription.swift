@@ -1,4 +1,5 @@
 package import ApusPrimitives
+package import ApusWireProtocol
 
 /// A group as its coordinator lists it.
 package struct ListedGroup: Sendable {
@@ -85,8 +86,13 @@ package struct CommittedOffset: Sendable, Equatable {
     package internal(set) var leaderEpoch: LeaderEpoch?
     /// The records of a share group that wait or are kept.
     package internal(set) var backlog = ShareBacklog()
+    /// That of a share group, if it was asked for.
+    package internal(set) var progress: ShareProgress
 
-    package init(offset: Offset, metadata: String = "", lag: Int64? = nil) {
+    package init(
+        offset: Offset, metadata: String = "", lag: Int64? = nil, progress: ShareProgress = .empty
+    ) {
+        self.progress = progress
         self.offset = offset
         self.metadata = metadata
         self.lag = lag

@@ -7,7 +7,7 @@ internal import ApusWireProtocol
 /// An attempt has four steps:
 ///
 /// 1. List the topics, and copy their records up to the last stable offsets. This may take hours.
-/// 2. Read the start offsets of share groups, and then take `LogSamples`.
+/// 2. Read the positions of share groups, and then take `LogSamples`.
 /// 3. Copy up to the last sample, which waits for the transactions that are open in it.
 /// 4. Ask `TransactionCut` which of the latest transactions to leave out.
 ///
@@ -218,28 +218,31 @@ package struct BackupRun {
 
     /// By partition and group.
     private func readShareStarts(in partitions: [TopicPartition]) async throws -> [TopicPartition:
-        [ExactString: Offset]]
+        [ExactString: CommittedOffset]]
     {
         let listing = try await Admin(cluster).listGroups()
         if let failure = listing.failures.first { throw failure }
-        var starts: [TopicPartition: [ExactString: Offset]] = [:]
+        var starts: [TopicPartition: [ExactString: CommittedOffset]] = [:]
         for group in listing.groups where group.isShareGroup {
             do {
-                let known = try await Admin(cluster).sharePartitions(of: group.id)
+                let known = try await Admin(cluster).sharePartitions(
+                    of: group.id, withProgress: true)
                 let topics = Set(known.keys.map(\.topic))
                 for partition in partitions where topics.contains(partition.topic) {
                     // The group would start at 0 in a partition that was added while it had no members.
-                    var start = known[partition]?.offset ?? .zero
+                    var start = known[partition] ?? CommittedOffset(offset: .zero)
                     // Lost state reads like a group that has not started. Its waiting jobs must not be skipped.
-                    if start < .zero,
+                    if start.offset < .zero,
                         let last = copier.backup[partition].shareStarts[group.id.exact]
                     {
                         session.note(
                             "share group \"\(group.id)\" has no progress in \(partition) any more, so "
-                                + "the backup keeps its last start offset, \(last)")
+                                + "the backup keeps its last start offset, \(last.offset)")
                         start = last
                     }
-                    if start >= .zero { starts[partition, default: [:]][group.id.exact] = start }
+                    if start.offset >= .zero {
+                        starts[partition, default: [:]][group.id.exact] = start
+                    }
                 }
             } catch let error as ClientError where error.code == .unsupportedVersion {
                 session.note("share groups are switched off, so the backup lacks their progress")

@@ -1,12 +1,14 @@
 internal import ApusClient
 internal import ApusPrimitives
+internal import ApusWireProtocol
 
 // The manifest's file: a signature, a version, the fields in Kafka's compact encoding, and a CRC-32C
-// of all that. Version 2 adds the kept copies, and version 3 the start offsets of share groups.
+// of all that. Version 2 adds the kept copies, version 3 the start offsets of share groups, and
+// version 4 their progress.
 
 extension ClusterBackup {
     private static let signature = Bytes("apus cluster backup\n")
-    private static let versions: ClosedRange<Int16> = 1...3
+    private static let versions: ClosedRange<Int16> = 1...4
 
     /// The manifest is intact, but this release cannot read it.
     struct LaterVersion: Error, CustomStringConvertible {
@@ -114,7 +116,8 @@ extension ClusterBackup.Partition {
         }
         writer.write(list: shareStarts.sorted { $0.key < $1.key }) { writer, entry in
             writer.write(text: entry.key.text)
-            writer.write(entry.value.rawValue)
+            writer.write(entry.value.offset.rawValue)
+            writer.write(bytes: entry.value.progress.bytes, compact: true)
         }
     }
 
@@ -135,7 +138,11 @@ extension ClusterBackup.Partition {
         }
         excluded = Dictionary(entries) { $1 }
         if version < 3 { return }
-        let starts = try reader.readList { try ($0.readText().exact, Offset($0.readInt64())) }
+        let starts = try reader.readList { reader in
+            let (group, offset) = try (reader.readText().exact, Offset(reader.readInt64()))
+            let progress = version < 4 ? .empty : try reader.readBytes(compact: true)
+            return (group, CommittedOffset(offset: offset, progress: ShareProgress(progress)))
+        }
         shareStarts = Dictionary(starts) { $1 }
     }
 }

@@ -102,8 +102,8 @@ package struct ClusterBackup: Sendable {
         /// stored, but only the next backup includes them. `ProducerID.none` stands for all batches
         /// outside transactions.
         var excluded: [ProducerID: Offset] = [:]
-        /// The first unfinished record of each share group that has started here.
-        var shareStarts: [ExactString: Offset] = [:]
+        /// The first unfinished record of each share group that has started here, and its progress beyond that.
+        var shareStarts: [ExactString: CommittedOffset] = [:]
 
         func includes(_ batch: RecordBatchHeader) -> Bool {
             let producer = batch.attributes.isTransactional ? batch.producerID : .none

@@ -27,8 +27,8 @@ package struct BackupRestorePlan: Sendable {
     package private(set) var overtakenGroups: [String: Set<ExactString>] = [:]
     /// The new offsets by group, topic and partition.
     private(set) var offsets: [ExactString: [String: [PartitionIndex: CommittedOffset]]] = [:]
-    /// The new start offsets by share group.
-    private(set) var shareStarts: [ExactString: [TopicPartition: Offset]] = [:]
+    /// The new start offsets and progress by share group.
+    private(set) var shareStarts: [ExactString: [TopicPartition: CommittedOffset]] = [:]
 
     /// The groups of both kinds that get offsets.
     package var groups: [String] { Set(offsets.keys).union(shareStarts.keys).sorted().map(\.text) }
@@ -55,7 +55,10 @@ package struct BackupRestorePlan: Sendable {
             for (group, old) in waiting where old.offset < backup[partition].start {
                 overtakenGroups[partition.topic, default: []].insert(group)
             }
-            var waitingShares = backup[partition].shareStarts.sorted { $0.value > $1.value }
+            let shares = backup[partition].shareStarts
+            var boundaries = shares.values.flatMap { [$0.offset] + $0.progress.boundaries }
+                .sorted(by: >)
+            var renumbered: [Offset: Offset] = [:]
             var (count, expiredCount) = (Int64(0), Int64(0))
             // A record without a timestamp has -1, and expires by the age of its segment.
             let expiredTimes = 0..<max(limits[partition.topic]?.rawValue ?? 0, 0)
@@ -66,9 +69,8 @@ package struct BackupRestorePlan: Sendable {
                         CommittedOffset(offset: Offset(count), metadata: old.metadata)
                     waiting.removeLast()
                 }
-                while let (group, old) = waitingShares.last, old <= limit {
-                    shareStarts[group, default: [:]][partition] = Offset(count)
-                    waitingShares.removeLast()
+                while let old = boundaries.last, old <= limit {
+                    renumbered[boundaries.removeLast()] = Offset(count)
                 }
             }
             var records = StoredRecords(backup[partition], in: directory)
@@ -78,6 +80,11 @@ package struct BackupRestorePlan: Sendable {
                 if expiredTimes.contains(record.timestamp.rawValue) { expiredCount += 1 }
             }
             translate(upTo: Offset(.max))
+            for (group, old) in shares {
+                shareStarts[group, default: [:]][partition] = CommittedOffset(
+                    offset: renumbered[old.offset] ?? .zero,
+                    progress: old.progress.renumbered { renumbered[$0] ?? .none })
+            }
             counts[partition] = count
             if expiredCount > 0 { expired[partition.topic, default: 0] += expiredCount }
         }

@@ -124,11 +124,24 @@ package final class RestoreRun {
 
     /// A cluster may have share groups switched off. That does not stop the rest.
     private func setShareStarts() async throws {
-        for (group, starts) in plan.shareStarts.sorted(by: { $0.key < $1.key }) {
-            try await reportingRefusal {
-                try await cluster.untilSettled {
-                    let failures = try await admin.setShareOffsets(of: group.text, to: starts)
-                    if let first = failures.min(by: { $0.key < $1.key }) { throw first.value }
+        for (group, all) in plan.shareStarts.sorted(by: { $0.key < $1.key }) {
+            var rest = all.sorted { $0.key < $1.key }[...]
+            while !rest.isEmpty {
+                var bytes = 0
+                let fitting = rest.prefix {
+                    bytes += $0.value.progress.bytes.count
+                    return bytes <= ShareProgress.requestLimit
+                }
+                let starts = Dictionary(
+                    uniqueKeysWithValues: rest.prefix(max(fitting.count, 1)).map { ($0, $1) })
+                rest.removeFirst(starts.count)
+                try await reportingRefusal {
+                    try await cluster.untilSettled {
+                        let failures = try await admin.setShareOffsets(
+                            of: group.text, to: starts.mapValues(\.offset),
+                            progress: starts.mapValues(\.progress))
+                        if let first = failures.min(by: { $0.key < $1.key }) { throw first.value }
+                    }
                 }
             }
         }

@@ -67,6 +67,8 @@ package enum StandbyTask: Int8, Sendable {
     /// As `inspect`, and aborts the open transactions of logs without such a commit.
     case seal
     case readOffsets
+    /// The positions that the share coordinators have stored.
+    case readShares
     /// Has the group coordinators store the point's offsets.
     case storeOffsets
     /// The keeper's status.

@@ -70,6 +70,8 @@ package struct ReadShareGroupStateSummaryRequest: RequestMessage {
     package struct PartitionData: WireMessage {
         package var partition: Int32 = 0
         package var leaderEpoch: Int32 = 0
+        /// An extension of Apus: asks for `progress`.
+        package var includesProgress: Bool = false
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -77,13 +79,25 @@ package struct ReadShareGroupStateSummaryRequest: RequestMessage {
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             partition = try reader.readInt32()
             leaderEpoch = try reader.readInt32()
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: includesProgress = try reader.readBool()
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(partition)
             writer.write(leaderEpoch)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if includesProgress {
+                var field = ByteWriter(capacity: 64)
+                field.write(includesProgress)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }
@@ -177,6 +191,8 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
         package var keptOffsets: [Int64] = []
         /// An extension of Apus: the offsets from the start offset on that are not lag.
         package var settledCount: Int64 = -1
+        /// An extension of Apus: a `ShareProgress`.
+        package var progress: Bytes = .empty
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -199,6 +215,7 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
                 case 10002: keptCount = try reader.readInt64()
                 case 10003: keptOffsets = try reader.readIntegers(Int64.self, compact: true)
                 case 10004: settledCount = try reader.readInt64()
+                case 10005: progress = try reader.readBytes(compact: true)
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -239,6 +256,11 @@ package struct ReadShareGroupStateSummaryResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(settledCount)
                 tags.add(10004, field.finish())
+            }
+            if !progress.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(bytes: progress, compact: true)
+                tags.add(10005, field.finish())
             }
             tags.finish(into: &writer)
         }

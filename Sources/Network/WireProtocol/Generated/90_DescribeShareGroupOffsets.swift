@@ -12,6 +12,8 @@ package struct DescribeShareGroupOffsetsRequest: RequestMessage {
     package static var firstFlexibleVersion: Int16? { 0 }
 
     package var groups: [DescribeShareGroupOffsetsRequestGroup] = []
+    /// An extension of Apus: asks for `progress`.
+    package var includesProgress: Bool = false
     package var unknownTaggedFields: [TaggedField] = []
 
     package init() {}
@@ -20,12 +22,24 @@ package struct DescribeShareGroupOffsetsRequest: RequestMessage {
         try reader.check(version, in: Self.versions)
         groups = try reader.readArray(
             of: DescribeShareGroupOffsetsRequestGroup.self, compact: true, version: version)
-        unknownTaggedFields = try reader.readTaggedFields()
+        var tags = try TagCursor(&reader)
+        while try tags.advance(&reader) {
+            switch tags.tag {
+            case 10000: includesProgress = try reader.readBool()
+            default: unknownTaggedFields.append(try tags.unknown(&reader))
+            }
+        }
     }
 
     package func encode(into writer: inout ByteWriter, version: Int16) {
         writer.write(array: groups, compact: true, version: version)
-        writer.write(taggedFields: unknownTaggedFields)
+        var tags = TagWriter(unknownTaggedFields)
+        if includesProgress {
+            var field = ByteWriter(capacity: 64)
+            field.write(includesProgress)
+            tags.add(10000, field.finish())
+        }
+        tags.finish(into: &writer)
     }
 
     package struct DescribeShareGroupOffsetsRequestGroup: WireMessage {
@@ -183,6 +197,8 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
         /// first ranges.
         package var keptCount: Int64 = 0
         package var keptOffsets: [Int64] = []
+        /// An extension of Apus: a `ShareProgress`.
+        package var progress: Bytes = .empty
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -203,6 +219,7 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
                 case 10001: nextTime = try reader.readInt64()
                 case 10002: keptCount = try reader.readInt64()
                 case 10003: keptOffsets = try reader.readIntegers(Int64.self, compact: true)
+                case 10004: progress = try reader.readBytes(compact: true)
                 default: unknownTaggedFields.append(try tags.unknown(&reader))
                 }
             }
@@ -237,6 +254,11 @@ package struct DescribeShareGroupOffsetsResponse: ResponseMessage {
                 var field = ByteWriter(capacity: 64)
                 field.write(integers: keptOffsets, compact: true)
                 tags.add(10003, field.finish())
+            }
+            if !progress.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(bytes: progress, compact: true)
+                tags.add(10004, field.finish())
             }
             tags.finish(into: &writer)
         }

@@ -55,6 +55,8 @@ package struct AlterShareGroupOffsetsRequest: RequestMessage {
     package struct AlterShareGroupOffsetsRequestPartition: WireMessage {
         package var partitionIndex: Int32 = 0
         package var startOffset: Int64 = 0
+        /// An extension of Apus: a `ShareProgress`.
+        package var progress: Bytes = .empty
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -62,13 +64,25 @@ package struct AlterShareGroupOffsetsRequest: RequestMessage {
         package init(from reader: inout ByteReader, version: Int16) throws(DecodeError) {
             partitionIndex = try reader.readInt32()
             startOffset = try reader.readInt64()
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 10000: progress = try reader.readBytes(compact: true)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
             writer.write(partitionIndex)
             writer.write(startOffset)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if !progress.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(bytes: progress, compact: true)
+                tags.add(10000, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }

@@ -164,7 +164,7 @@ func calledBack<Value: Sendable>(_ start: (@escaping @Sendable (Value) -> Void) 
             of: 3,
             [
                 few, "errors.deadletterqueue.auto.create.topics.enable=true",
-                "num.partitions=3", "default.replication.factor=3",
+                "num.partitions=2", "default.replication.factor=3",
             ])
         try cluster.start([1, 2, 3])
         let broker = try #require(cluster.nodes[1])
@@ -187,15 +187,26 @@ func calledBack<Value: Sendable>(_ start: (@escaping @Sendable (Value) -> Void) 
         // Dead letters take the same way to other brokers, to the partition of their source's number.
         var settings = broker.currentView.now.settings.groups.share
         settings.deadLetterTopic = "dlq.g"
-        let letters = DeadLetters(
-            broker.coordinators, view: broker.currentView, world: broker.storage.world)
         let letter = DeadLetter(first: .zero, last: .zero, deliveryCount: 1, cause: .rejected)
-        for key in keys.suffix(3) {
+        for key in keys {
+            let index = key.partition.rawValue
+            let id = try #require(broker.currentView.now.image.topic(key.topic)?[key.partition])
+                .leader
+            let (leader, client) = try (
+                #require(cluster.nodes[Int(id.rawValue)]), cluster.connect(to: Int(id.rawValue))
+            )
+            try eventually {
+                try client.produce("t", batch(["a"]), partition: index).errorCode == 0
+            }
+            let letters = DeadLetters(
+                leader.coordinators, view: leader.currentView, world: leader.storage.world)
             try eventually {
                 try calledBack { letters.write([letter], of: key, settings: settings, $0) } == nil
             }
-            let copy = try broker.currentView.now.replica("dlq.g", key.partition.rawValue - 3)
-            try eventually { try copy.currentLog.logEndOffset > .zero }
+            try eventually {
+                let copy = try? broker.currentView.now.replica("dlq.g", index % 2)
+                return try copy?.currentLog.logEndOffset ?? .zero > Offset(Int64(index / 2))
+            }
         }
 
         cluster.stop(Int(other.rawValue))

@@ -41,7 +41,7 @@ extension GroupShard {
             partitions.beginInitializing(altered, in: cluster)
             draft.write(partitions)
             let order = ShareStateOrder(draft.image, altered) {
-                .initialize(startOffset: offsets[$0]?[$1] ?? .none)
+                offsets[$0]?[$1] ?? .initialize(startOffset: .none)
             }
             start(order, draft, call, .shareOffsetsAltered(response), &step)
         } catch {
@@ -115,10 +115,11 @@ extension GroupShard {
     /// The valid offsets of a request, and its response if all of them can be stored. A partition
     /// that is named again is refused there.
     private func startOffsets(in request: AlterShareGroupOffsetsRequest) -> (
-        AlterShareGroupOffsetsResponse, [TopicID: [PartitionIndex: Offset]]
+        AlterShareGroupOffsetsResponse, [TopicID: [PartitionIndex: ShareStateOrder.Change]]
     ) {
-        var offsets: [TopicID: [PartitionIndex: Offset]] = [:]
+        var offsets: [TopicID: [PartitionIndex: ShareStateOrder.Change]] = [:]
         var response = AlterShareGroupOffsetsResponse()
+        var room = ShareProgress.requestLimit
         response.responses = request.topics.messages { result, asked in
             let topic = cluster.topic(named: asked.topicName)
             (result.topicName, result.topicId) = (asked.topicName, topic?.id ?? .zero)
@@ -139,7 +140,20 @@ extension GroupShard {
                     part.errorMessage = "The partition is named twice."
                     return
                 }
-                offsets[topic.id, default: [:]][index] = Offset(wish.startOffset)
+                let (start, progress) = (Offset(wish.startOffset), ShareProgress(wish.progress))
+                // A share coordinator's refusal would come when the group has given up its position.
+                do throws(Refusal) {
+                    room -= progress.bytes.count
+                    guard room >= 0 else {
+                        throw Refusal(.invalidRequest, "The request has too much progress.")
+                    }
+                    _ = try SharePartitionState(stateEpoch: 0, startOffset: start, progress)
+                } catch {
+                    (part.errorCode, part.errorMessage) = (error.code.rawValue, error.message)
+                    return
+                }
+                offsets[topic.id, default: [:]][index] =
+                    .initialize(startOffset: start, progress: progress)
             }
         }
         return (response, offsets)

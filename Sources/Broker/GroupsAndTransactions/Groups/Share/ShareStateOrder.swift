@@ -1,11 +1,12 @@
 package import ApusPrimitives
+package import ApusWireProtocol
 
 /// Asks the share coordinators to initialize, delete or restore share partitions of one group. The results go
 /// to `GroupShard.finished`.
 package struct ShareStateOrder: Sendable {
     package enum Change: Equatable, Sendable {
         /// With `.none`, the partition's leader chooses by `share.auto.offset.reset`.
-        case initialize(startOffset: Offset)
+        case initialize(startOffset: Offset, progress: ShareProgress = .empty)
         case delete
         /// Create the state again if it is missing. An order of these has no results.
         case restore

@@ -4,13 +4,15 @@ package import ApusWireProtocol
 
 /// What the share coordinator is asked to do with a share partition.
 package enum ShareStateOperation: Equatable, Sendable {
-    case initialize(stateEpoch: Int32, startOffset: Offset)
+    case initialize(stateEpoch: Int32, startOffset: Offset, progress: ShareProgress = .empty)
     case read(LeaderEpoch)
     case write(SharePartitionState)
     /// Leaves a state with a higher epoch alone: a deletion may arrive after the group was created again.
     /// Kafka sends no epoch.
     case delete(stateEpoch: Int32?)
     case summary
+    /// A summary that has the ranges and spans too. Unlike a read, it fences nobody.
+    case copy
 
     package var isDeletion: Bool { if case .delete = self { true } else { false } }
 }
@@ -55,8 +57,9 @@ extension ShareShard {
                 .unknownTopicOrPartition, "topic \(key.topic) has no partition \(key.partition)")
         }
         switch operation {
-        case .initialize(let epoch, let start):
-            return try initialize(key, stateEpoch: epoch, startOffset: start, at: now)
+        case .initialize(let epoch, let start, let progress):
+            let state = try SharePartitionState(stateEpoch: epoch, startOffset: start, progress)
+            return try initialize(key, to: state, at: now)
         case .read(let epoch): return try read(key, leaderEpoch: epoch)
         case .write(let change): return try write(key, change)
         case .delete(let epoch):
@@ -65,12 +68,17 @@ extension ShareShard {
             }
             return .append(ShareAppend(record: .snapshot(of: key, nil)))
         case .summary: return .answer(entries[key]?.state.summary(at: now) ?? .absent)
+        case .copy:
+            var state = entries[key]?.state ?? .absent
+            state.held = state.summary(at: now).held
+            return .answer(state)
         }
     }
 
     private func initialize(
-        _ key: SharePartitionKey, stateEpoch: Int32, startOffset: Offset, at now: Timestamp
+        _ key: SharePartitionKey, to initial: SharePartitionState, at now: Timestamp
     ) throws(Refusal) -> Decision {
+        let (stateEpoch, startOffset) = (initial.stateEpoch, initial.startOffset)
         guard stateEpoch >= 0, startOffset >= .none else {
             throw Refusal(.invalidRequest, "the state epoch or the start offset is negative")
         }
@@ -87,9 +95,12 @@ extension ShareShard {
         } else if memory.isUsedUp {
             throw Self.outOfMemory
         }
-        let state = SharePartitionState(
-            stateEpoch: stateEpoch, leaderEpoch: entry?.state.leaderEpoch ?? .none,
-            startOffset: startOffset, deliveryCompleteCount: startOffset == .none ? -1 : 0)
+        var state = initial
+        // Dropping the progress repeats records. A refusal would hold up a standby's points, and its promotion.
+        if memory.isUsedUp, state.size > max(entry?.state.size ?? 0, Self.fewRanges) {
+            (state.ranges, state.dueSpans, state.deliveryCompleteCount) = ([], [], 0)
+        }
+        state.leaderEpoch = entry?.state.leaderEpoch ?? .none
         let value = ShareSnapshotValue(
             state, epoch: entry.map { $0.snapshotEpoch &+ 1 } ?? 0, created: now, written: now)
         return .append(ShareAppend(record: .snapshot(of: key, value), isInitial: true))

@@ -11,7 +11,7 @@ package import ApusWireProtocol
 ///
 /// | input | effect |
 /// |---|---|
-/// | initialize | a snapshot without ranges, whose state epoch fences the writes from before |
+/// | initialize | a snapshot, whose state epoch fences the writes from before |
 /// | read | an update if the leader epoch is new, which fences the previous leader |
 /// | write | an update, and a snapshot after `updatesPerSnapshot` of them |
 /// | delete | a tombstone, unless the state is newer than the deletion |

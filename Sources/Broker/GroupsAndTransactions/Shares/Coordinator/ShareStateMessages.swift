@@ -120,12 +120,14 @@ extension InitializeShareGroupStateRequest: ShareStateRequest {}
 extension InitializeShareGroupStateRequest.InitializeStateData: ShareStateTopic {}
 extension InitializeShareGroupStateRequest.PartitionData: ShareStateRequestPart {
     package func operation() -> ShareStateOperation {
-        .initialize(stateEpoch: stateEpoch, startOffset: Offset(startOffset))
+        .initialize(
+            stateEpoch: stateEpoch, startOffset: Offset(startOffset),
+            progress: ShareProgress(progress))
     }
 
     package mutating func set(_ operation: ShareStateOperation) {
-        guard case .initialize(let epoch, let start) = operation else { return }
-        (stateEpoch, startOffset) = (epoch, start.rawValue)
+        guard case .initialize(let epoch, let start, let copied) = operation else { return }
+        (stateEpoch, startOffset, progress) = (epoch, start.rawValue, copied.bytes)
     }
 }
 extension InitializeShareGroupStateResponse: ShareStateResponse {}
@@ -205,8 +207,11 @@ extension DeleteShareGroupStateResponse.PartitionResult: ShareStateResponsePart 
 extension ReadShareGroupStateSummaryRequest: ShareStateRequest {}
 extension ReadShareGroupStateSummaryRequest.ReadStateSummaryData: ShareStateTopic {}
 extension ReadShareGroupStateSummaryRequest.PartitionData: ShareStateRequestPart {
-    package func operation() -> ShareStateOperation { .summary }
-    package mutating func set(_: ShareStateOperation) {}
+    package func operation() -> ShareStateOperation { includesProgress ? .copy : .summary }
+
+    package mutating func set(_ operation: ShareStateOperation) {
+        includesProgress = operation == .copy
+    }
 }
 extension ReadShareGroupStateSummaryResponse: ShareStateResponse {}
 extension ReadShareGroupStateSummaryResponse.ReadStateSummaryResult: ShareStateTopic {}
@@ -215,6 +220,9 @@ extension ReadShareGroupStateSummaryResponse.PartitionResult: ShareStateResponse
         var state = SharePartitionState(
             stateEpoch: stateEpoch, leaderEpoch: LeaderEpoch(leaderEpoch),
             startOffset: Offset(startOffset), deliveryCompleteCount: deliveryCompleteCount)
+        if !progress.isEmpty, let copied = (try? ShareProgress(progress).decoded())?.change {
+            (state.ranges, state.dueSpans) = (copied.ranges, copied.dueSpans)
+        }
         if settledCount >= 0 {
             state.held = HeldRecords(
                 waitingCount: waitingCount, nextTime: Timestamp(nextTime), keptCount: keptCount,
@@ -227,6 +235,7 @@ extension ReadShareGroupStateSummaryResponse.PartitionResult: ShareStateResponse
         (stateEpoch, leaderEpoch) = (state.stateEpoch, state.leaderEpoch.rawValue)
         startOffset = state.startOffset.rawValue
         deliveryCompleteCount = state.deliveryCompleteCount
+        progress = state.progress.bytes
         guard let held = state.held else { return }
         (waitingCount, nextTime) = (held.waitingCount, held.nextTime.rawValue)
         (keptCount, keptOffsets) = (held.keptCount, held.keptOffsets)

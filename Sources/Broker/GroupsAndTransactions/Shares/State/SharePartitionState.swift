@@ -1,4 +1,5 @@
 package import ApusPrimitives
+internal import ApusWireProtocol
 
 /// Names one share group's view of one partition.
 package struct SharePartitionKey: Hashable, Comparable, Sendable {
@@ -31,9 +32,8 @@ package enum DeliveryState: Int8, Sendable {
 package struct DeliveryRange: Equatable, Sendable {
     /// `notBefore` of records that are kept until an administrator decides about them.
     package static let never = Timestamp(.max)
-    /// A stored count never falls. So it goes on from the next multiple of this when a record is sent again, and
-    /// members and the delivery limit see the remainder.
-    static let countsPerRound: Int16 = 100
+    /// Members and the delivery limit see the remainder of a count.
+    static var countsPerRound: Int16 { ShareProgress.countsPerRound }
 
     package var first: Offset
     package var last: Offset

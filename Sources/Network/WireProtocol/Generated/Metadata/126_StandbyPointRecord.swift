@@ -74,6 +74,8 @@ package struct StandbyPointRecord: MetadataRecordBody {
         package var partition: Int32 = 0
         package var offset: Int64 = 0
         package var metadata: String = ""
+        /// A `ShareProgress`.
+        package var progress: Bytes = .empty
         package var unknownTaggedFields: [TaggedField] = []
 
         package init() {}
@@ -83,7 +85,13 @@ package struct StandbyPointRecord: MetadataRecordBody {
             partition = try reader.readInt32()
             offset = try reader.readInt64()
             metadata = try reader.readString(compact: true)
-            unknownTaggedFields = try reader.readTaggedFields()
+            var tags = try TagCursor(&reader)
+            while try tags.advance(&reader) {
+                switch tags.tag {
+                case 0: progress = try reader.readBytes(compact: true)
+                default: unknownTaggedFields.append(try tags.unknown(&reader))
+                }
+            }
         }
 
         package func encode(into writer: inout ByteWriter, version: Int16) {
@@ -91,7 +99,13 @@ package struct StandbyPointRecord: MetadataRecordBody {
             writer.write(partition)
             writer.write(offset)
             writer.write(string: metadata, compact: true)
-            writer.write(taggedFields: unknownTaggedFields)
+            var tags = TagWriter(unknownTaggedFields)
+            if !progress.isEmpty {
+                var field = ByteWriter(capacity: 64)
+                field.write(bytes: progress, compact: true)
+                tags.add(0, field.finish())
+            }
+            tags.finish(into: &writer)
         }
     }
 }
