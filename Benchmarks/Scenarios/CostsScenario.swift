@@ -38,12 +38,12 @@ struct CostsScenario: Scenario {
         /// In the order of `units`: about a twentieth above what Swift 6.3 makes of it on x86-64.
         var thresholds: [Double] {
             switch self {
-            case .produce: [11_600, 0.6, 800]
-            case .guardedProduce: [13_050, 0.6, 800]
-            case .loneProduce: [16_450, 1, 130]
+            case .produce: [11_200, 0.6, 800]
+            case .guardedProduce: [12_700, 0.6, 800]
+            case .loneProduce: [16_200, 1, 130]
             // The timers of three nodes count too, so the margin is a tenth.
             case .replicate: [183_000, 75, 7000]
-            case .fetch: [19_700, 11.5, 1630]
+            case .fetch: [19_300, 11.5, 1630]
             case .commit: [77_500, 41, 4900]
             case .transaction: [372_000, 128, 16_500]
             case .append: [6660, 2.1, 240]
